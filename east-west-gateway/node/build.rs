@@ -12,15 +12,26 @@ fn main() -> Result<(), Box<dyn Error>> {
         println!("cargo::rerun-if-changed=src/cni/{module}.rs");
     }
     let status = Command::new(env::var("RUSTC")?)
-        .args(["src/cni/plugin.rs", "--edition=2024", "--target", &env::var("TARGET")?])
-        .args(["-Ctarget-feature=+crt-static", "-Copt-level=s", "-Cpanic=abort", "-Cstrip=symbols"])
+        .args([
+            "src/cni/plugin.rs",
+            "--edition=2024",
+            "--target",
+            &env::var("TARGET")?,
+        ])
+        .args([
+            "-Ctarget-feature=+crt-static",
+            "-Copt-level=s",
+            "-Cpanic=abort",
+            "-Cstrip=symbols",
+        ])
         .args(env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")))
         .arg("-o")
         .arg(Path::new(&env::var("OUT_DIR")?).join("cni-plugin"))
         .status()?;
     if !status.success() {
         return Err(
-            "cannot build the CNI plugin; if libc.a is missing, install libc6-dev or glibc-static".into()
+            "cannot build the CNI plugin; if libc.a is missing, install libc6-dev or glibc-static"
+                .into(),
         );
     }
     Ok(())

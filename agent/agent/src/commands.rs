@@ -52,9 +52,16 @@ const AGENT: Daemon = Daemon {
 /// Runs the subcommand on the command line, or the agent.
 pub fn main() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
-    let is_subcommand =
-        args.get(1).is_some_and(|first| ["check", "coredns", "capture"].iter().any(|name| first == name));
-    if is_subcommand { run(args) } else { AGENT.run(Config::load, app::start) }
+    let is_subcommand = args.get(1).is_some_and(|first| {
+        ["check", "coredns", "capture"]
+            .iter()
+            .any(|name| first == name)
+    });
+    if is_subcommand {
+        run(args)
+    } else {
+        AGENT.run(Config::load, app::start)
+    }
 }
 
 fn run(args: Vec<OsString>) -> ExitCode {
@@ -64,10 +71,16 @@ fn run(args: Vec<OsString>) -> ExitCode {
         Err(message) => {
             // Printing fails only if the output was closed.
             let _ = message.print();
-            return if message.use_stderr() { ExitCode::from(UNKNOWN) } else { ExitCode::SUCCESS };
+            return if message.use_stderr() {
+                ExitCode::from(UNKNOWN)
+            } else {
+                ExitCode::SUCCESS
+            };
         }
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
     let (runtime, command_line) = match (runtime, CommandLine::from_arg_matches(&matches)) {
         (Ok(runtime), Ok(command_line)) => (runtime, command_line),
         (Err(error), _) => return failed(&error),

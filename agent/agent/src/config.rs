@@ -31,7 +31,9 @@ use federation_client::Servers;
 use federation_kit::config::ConfigError;
 use federation_kit::exit::{Exit, Failure};
 use federation_kit::grpc::LocalAddr;
-use federation_model::{ClusterId, Gateway, IpFamily, NamedGateway, NetworkId, Region, TrustDomain, Zone};
+use federation_model::{
+    ClusterId, Gateway, IpFamily, NamedGateway, NetworkId, Region, TrustDomain, Zone,
+};
 
 use crate::ca::CaSource;
 use crate::ca::workload_files::FileWorkload;
@@ -153,7 +155,9 @@ impl Config {
     pub fn load(path: &Path) -> Result<Self, ConfigProblem> {
         let bytes = federation_kit::files::read_bounded(path, federation_kit::config::MAX_BYTES)
             .map_err(ConfigError::File)?;
-        let text = String::from_utf8(bytes).map_err(|_| ConfigError::NotText { path: path.to_owned() })?;
+        let text = String::from_utf8(bytes).map_err(|_| ConfigError::NotText {
+            path: path.to_owned(),
+        })?;
         let config = Self::parse_in(path, &text, &Environment::from_process())?;
         if let Some(domain) = config.cluster_domain.clone() {
             set_cluster_domain(domain);
@@ -173,10 +177,17 @@ impl Config {
     ///
     /// # Errors
     /// See [`Config::load`].
-    pub fn parse_in(path: &Path, text: &str, environment: &Environment) -> Result<Self, ConfigProblem> {
+    pub fn parse_in(
+        path: &Path,
+        text: &str,
+        environment: &Environment,
+    ) -> Result<Self, ConfigProblem> {
         let raw: raw::Raw = federation_kit::config::parse(path, text)?;
         raw.validate(text, environment)
-            .map_err(|problems| ConfigProblem::Values { path: path.to_owned(), problems })
+            .map_err(|problems| ConfigProblem::Values {
+                path: path.to_owned(),
+                problems,
+            })
     }
 
     /// The settings of the translation; `None` if neither sidecars nor standalone Envoys are in the mesh.
@@ -185,12 +196,19 @@ impl Config {
             Some(kubernetes) if kubernetes.sidecars.is_some() => kubernetes.mesh_settings(),
             None if self.standalone_mesh => MeshSettings {
                 root: GLOBAL_NAMESPACE.parse().into_iter().collect(),
-                ingress_namespace: if self.standalone_ingress { GLOBAL_NAMESPACE.parse().ok() } else { None },
+                ingress_namespace: if self.standalone_ingress {
+                    GLOBAL_NAMESPACE.parse().ok()
+                } else {
+                    None
+                },
                 ..MeshSettings::default()
             },
             _ => return None,
         };
-        Some(MeshSettings { global_hosts: self.global_hosts.clone(), ..settings })
+        Some(MeshSettings {
+            global_hosts: self.global_hosts.clone(),
+            ..settings
+        })
     }
 
     /// The configuration of this replica, unless the agent runs alone.

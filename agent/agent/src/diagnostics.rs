@@ -42,7 +42,8 @@ type Parameters = Query<Vec<(String, String)>>;
 
 /// The pages.
 pub fn pages(mesh: MeshReceiver, clients: PlaintextClients) -> Router {
-    let plaintext = async move |mesh| current(&mesh).map(|ir| Json(plaintext::render(&ir, &clients)));
+    let plaintext =
+        async move |mesh| current(&mesh).map(|ir| Json(plaintext::render(&ir, &clients)));
     Router::new()
         .route("/routes/{namespace}/{name}", get(service_page))
         .route("/gateways/{namespace}/{name}", get(gateway_page))
@@ -53,8 +54,16 @@ pub fn pages(mesh: MeshReceiver, clients: PlaintextClients) -> Router {
 }
 
 fn current(mesh: &State<MeshReceiver>) -> Result<Arc<Ir>, Error> {
-    let ir = mesh.borrow().as_ref().map(|published| Arc::clone(&published.ir));
-    ir.ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, "the agent has no configuration yet".to_owned()))
+    let ir = mesh
+        .borrow()
+        .as_ref()
+        .map(|published| Arc::clone(&published.ir));
+    ir.ok_or_else(|| {
+        (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the agent has no configuration yet".to_owned(),
+        )
+    })
 }
 
 fn invalid(problem: impl Into<String>) -> Error {
@@ -68,7 +77,9 @@ async fn service_page(
 ) -> Page {
     let ir = &current(&mesh)?;
     let request = ClientRequest::parse(&parameters, &ir.workloads).map_err(invalid)?;
-    let Ok(service) = format!("{namespace}/{name}").parse::<ServiceId>() else { return Ok(Json(json!([]))) };
+    let Ok(service) = format!("{namespace}/{name}").parse::<ServiceId>() else {
+        return Ok(Json(json!([])));
+    };
     Ok(Json(service::render(ir, &service, request.as_ref()).into()))
 }
 
@@ -78,14 +89,22 @@ async fn gateway_page(
     Query(parameters): Parameters,
 ) -> Page {
     let ir = current(&mesh)?;
-    let request = ClientRequest::parse(&parameters, &ir.workloads).map_err(invalid)?.unwrap_or_default();
-    let host = request.host().ok_or_else(|| invalid("add the host of the request: header=host: NAME"))?;
+    let request = ClientRequest::parse(&parameters, &ir.workloads)
+        .map_err(invalid)?
+        .unwrap_or_default();
+    let host = request
+        .host()
+        .ok_or_else(|| invalid("add the host of the request: header=host: NAME"))?;
     // The Envoys of Istio Gateways are known by the name of their Deployment.
     let gateway = [&resource_name(&name), &name, &format!("{name}-istio")]
         .into_iter()
         .find_map(|name| ir.ingress(&format!("{namespace}/{name}")));
-    let gateway = gateway
-        .ok_or_else(|| (StatusCode::NOT_FOUND, format!("Isthmus manages no Gateway {namespace}/{name}")))?;
+    let gateway = gateway.ok_or_else(|| {
+        (
+            StatusCode::NOT_FOUND,
+            format!("Isthmus manages no Gateway {namespace}/{name}"),
+        )
+    })?;
     Ok(Json(gateway::render(gateway, &host, &request).into()))
 }
 
@@ -95,37 +114,61 @@ async fn access_page(
     Query(mut parameters): Parameters,
 ) -> Page {
     let (ir, service) = (current(&mesh)?, format!("{namespace}/{name}"));
-    let service: ServiceId = service.parse().map_err(|_| invalid(format!("{service} is no service")))?;
-    let [client] =
-        take(&mut parameters, "client").try_into().map_err(|_| invalid("add the client: client=NAME"))?;
-    let source = take(&mut parameters, "address").pop().map(|address| address.parse()).transpose();
+    let service: ServiceId = service
+        .parse()
+        .map_err(|_| invalid(format!("{service} is no service")))?;
+    let [client] = take(&mut parameters, "client")
+        .try_into()
+        .map_err(|_| invalid("add the client: client=NAME"))?;
+    let source = take(&mut parameters, "address")
+        .pop()
+        .map(|address| address.parse())
+        .transpose();
     let source = source.map_err(|_| invalid("address is not an IP address"))?;
     let is_tcp = !take(&mut parameters, "tcp").is_empty();
     let request = ClientRequest::parse(&parameters, &ir.workloads).map_err(invalid)?;
-    access::check(&ir, &service, &client, Traffic { request: request.as_ref(), source, is_tcp })
+    access::check(
+        &ir,
+        &service,
+        &client,
+        Traffic {
+            request: request.as_ref(),
+            source,
+            is_tcp,
+        },
+    )
+    .map(Json)
+    .map_err(invalid)
+}
+
+async fn matrix_page(mesh: State<MeshReceiver>, Query(mut parameters): Parameters) -> Page {
+    access::matrix(&*current(&mesh)?, &take(&mut parameters, "client"))
         .map(Json)
         .map_err(invalid)
 }
 
-async fn matrix_page(mesh: State<MeshReceiver>, Query(mut parameters): Parameters) -> Page {
-    access::matrix(&*current(&mesh)?, &take(&mut parameters, "client")).map(Json).map_err(invalid)
-}
-
 /// Removes the parameters with this name, and returns their values.
 fn take(parameters: &mut Vec<(String, String)>, name: &str) -> Vec<String> {
-    parameters.extract_if(.., |(other, _)| other == name).map(|(_, value)| value).collect()
+    parameters
+        .extract_if(.., |(other, _)| other == name)
+        .map(|(_, value)| value)
+        .collect()
 }
 
 /// The HTTP routes of imported services, for the federation servers. Long lists and texts are cut.
 pub fn reported(ir: &Ir) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
     let text = |text: &dyn Display| text.to_string().chars().take(MAX_TEXT).collect();
     let routes = ir.for_client(Client::UNKNOWN).routes();
-    let ports =
-        ir.catalog.ports().filter(|(id, app, _)| id.domain == Domain::Clusterset && *app != AppProtocol::Tcp);
-    let rules = ports.filter_map(|(id, ..)| routes.get_key_value(&id)).flat_map(|(id, routes)| {
-        let rules = routes.rules.0.iter().take(MAX_RULES);
-        rules.map(move |rule| (&id.port.service.namespace, (&id.port, rule)))
-    });
+    let ports = ir
+        .catalog
+        .ports()
+        .filter(|(id, app, _)| id.domain == Domain::Clusterset && *app != AppProtocol::Tcp);
+    let rules = ports
+        .filter_map(|(id, ..)| routes.get_key_value(&id))
+        .flat_map(|(id, routes)| {
+            let rules = routes.rules.0.iter().take(MAX_RULES);
+            rules.map(move |rule| (&id.port.service.namespace, (&id.port, rule)))
+        });
     let mut reported = BTreeMap::new();
     for (id, rules) in crate::report_limits::rules(rules) {
         let rules = rules.into_iter().map(|rule| RouteRule {

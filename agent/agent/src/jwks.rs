@@ -40,7 +40,9 @@ pub fn urls(source: &SourceState) -> BTreeSet<String> {
 /// The URLs in the resources, with their namespaces.
 fn named_urls(source: &SourceState) -> BTreeSet<(&str, String)> {
     let policies = source.objects.request_authentications.iter();
-    policies.flat_map(|(key, policy)| policy.urls().map(|url| (&*key.namespace, url))).collect()
+    policies
+        .flat_map(|(key, policy)| policy.urls().map(|url| (&*key.namespace, url)))
+        .collect()
 }
 
 /// At most [`MAX_URLS`] of the URLs that namespaces name. The namespaces take turns.
@@ -61,7 +63,11 @@ pub struct FirstJwks(Option<BTreeSet<String>>);
 
 impl FirstJwks {
     /// Whether the first attempt for one of these URLs has not ended. `urls` returns the current ones.
-    pub fn is_missing(&mut self, urls: impl FnOnce() -> BTreeSet<String>, keys: &JwksByUrl) -> bool {
+    pub fn is_missing(
+        &mut self,
+        urls: impl FnOnce() -> BTreeSet<String>,
+        keys: &JwksByUrl,
+    ) -> bool {
         if self.0.as_ref().is_some_and(BTreeSet::is_empty) {
             return false;
         }
@@ -146,7 +152,9 @@ async fn follow_url(fetcher: Fetcher, url: String, keys: watch::Sender<JwksByUrl
 fn publish(keys: &watch::Sender<JwksByUrl>, url: &str, fetched: Option<Arc<str>>) {
     keys.send_if_modified(|keys| {
         let last = keys.get(url);
-        let new = fetched.or_else(|| last.cloned()).unwrap_or_else(|| NONE.into());
+        let new = fetched
+            .or_else(|| last.cloned())
+            .unwrap_or_else(|| NONE.into());
         let is_new = last != Some(&new);
         if is_new {
             Arc::make_mut(keys).insert(url.to_owned(), new);
@@ -172,7 +180,10 @@ mod tests {
     #[test]
     fn urls_of_one_namespace_do_not_displace_those_of_another() {
         let many = (0..2 * MAX_URLS).map(|number| ("a", format!("https://a.example/{number}")));
-        let selected = select_urls(many.chain([("shop", "https://shop.example".to_owned())]).collect());
+        let selected = select_urls(
+            many.chain([("shop", "https://shop.example".to_owned())])
+                .collect(),
+        );
         assert_eq!(selected.len(), MAX_URLS);
         assert!(selected.contains("https://shop.example"));
     }

@@ -28,7 +28,8 @@ pub struct Loads {
 impl Loads {
     /// Samples the demand of this replica until the drain.
     pub(crate) async fn run(self, meter: DemandMeter, drain: DrainWatcher) {
-        let (mut capacities, mut samples) = (self.capacities.subscribe(), interval(SAMPLE_INTERVAL));
+        let (mut capacities, mut samples) =
+            (self.capacities.subscribe(), interval(SAMPLE_INTERVAL));
         capacities.mark_changed();
         samples.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut is_needed = false;
@@ -92,7 +93,13 @@ impl Loads {
 
     /// The measured services, with the demand of the cluster and the result of the last plan.
     pub(crate) fn services(&self) -> Vec<(ServiceId, Rate, CapacityUse)> {
-        let (demand, capacities) = (Arc::clone(&self.state.borrow().total), self.capacities.borrow());
-        demand.iter().filter_map(|(id, demand)| Some((id.clone(), *demand, *capacities.get(id)?))).collect()
+        let (demand, capacities) = (
+            Arc::clone(&self.state.borrow().total),
+            self.capacities.borrow(),
+        );
+        demand
+            .iter()
+            .filter_map(|(id, demand)| Some((id.clone(), *demand, *capacities.get(id)?)))
+            .collect()
     }
 }

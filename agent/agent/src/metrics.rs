@@ -58,13 +58,21 @@ impl Metrics {
             plans: register(registry, "plans", "Plans computed"),
             plan_seconds,
             exports: register(registry, "exports", "ServiceExports, by validity"),
-            names: register(registry, "names", "Services that the agent's DNS server resolves"),
+            names: register(
+                registry,
+                "names",
+                "Services that the agent's DNS server resolves",
+            ),
             revision: register(
                 registry,
                 "applied_revision",
                 "Federation revision that the agent has applied",
             ),
-            connected: register(registry, "connected", "1 if the agent is connected to a federation server"),
+            connected: register(
+                registry,
+                "connected",
+                "1 if the agent is connected to a federation server",
+            ),
             leader: register(
                 registry,
                 "leader",
@@ -90,20 +98,39 @@ impl Metrics {
 
     fn count_problems(&self, reasons: &[Reason], problems: &[Problem]) {
         for reason in reasons {
-            let count = problems.iter().filter(|problem| problem.reason == *reason).count();
-            self.problems.get_or_create(&ReasonLabel { reason: reason.as_str() }).set(to_gauge(count));
+            let count = problems
+                .iter()
+                .filter(|problem| problem.reason == *reason)
+                .count();
+            self.problems
+                .get_or_create(&ReasonLabel {
+                    reason: reason.as_str(),
+                })
+                .set(to_gauge(count));
         }
     }
 
     /// Records an applied plan. `names` is the number of services in DNS.
-    pub fn plan_applied(&self, local: &LocalView, names: usize, revision: Revision, duration: Duration) {
+    pub fn plan_applied(
+        &self,
+        local: &LocalView,
+        names: usize,
+        revision: Revision,
+        duration: Duration,
+    ) {
         self.plans.inc();
         self.plan_seconds.observe(duration.as_secs_f64());
-        for (state, count) in [("valid", local.exports.len()), ("invalid", local.invalid.len())] {
-            self.exports.get_or_create(&StateLabel { state }).set(to_gauge(count));
+        for (state, count) in [
+            ("valid", local.exports.len()),
+            ("invalid", local.invalid.len()),
+        ] {
+            self.exports
+                .get_or_create(&StateLabel { state })
+                .set(to_gauge(count));
         }
         self.names.set(to_gauge(names));
-        self.revision.set(i64::try_from(revision.0).unwrap_or(i64::MAX));
+        self.revision
+            .set(i64::try_from(revision.0).unwrap_or(i64::MAX));
     }
 
     /// Records whether the agent is connected to a server.

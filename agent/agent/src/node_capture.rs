@@ -25,7 +25,11 @@ type Done = BTreeMap<String, Result<Network, String>>;
 /// With the cause and the next step.
 pub fn self_test() -> Result<(), String> {
     node_network()?;
-    Network::with_rules(&capture::rules(&PodOptions::default(), ProxyUser::default().uid)).map(drop)
+    Network::with_rules(&capture::rules(
+        &PodOptions::default(),
+        ProxyUser::default().uid,
+    ))
+    .map(drop)
 }
 
 fn node_network() -> Result<NetworkId, String> {

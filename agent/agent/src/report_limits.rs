@@ -15,7 +15,10 @@ fn namespace(pod: &str) -> &str {
 }
 
 pub(crate) fn pods(all: &BTreeSet<String>) -> BTreeSet<String> {
-    take_turns(all.iter().map(|pod| (namespace(pod), pod))).take(MAX_PODS).cloned().collect()
+    take_turns(all.iter().map(|pod| (namespace(pod), pod)))
+        .take(MAX_PODS)
+        .cloned()
+        .collect()
 }
 
 /// Proxies with a problem come first.
@@ -23,8 +26,12 @@ pub(crate) fn proxies(all: &BTreeMap<String, ProxyState>) -> BTreeMap<String, Pr
     let by_namespace = all.iter().map(|proxy| (namespace(proxy.0), proxy));
     let (failing, others): (Vec<_>, Vec<_>) =
         by_namespace.partition(|(_, (_, proxy))| proxy.problem.is_some());
-    let first = take_turns(failing).chain(take_turns(others)).take(MAX_PROXIES);
-    first.map(|(name, proxy)| (name.clone(), proxy.clone())).collect()
+    let first = take_turns(failing)
+        .chain(take_turns(others))
+        .take(MAX_PROXIES);
+    first
+        .map(|(name, proxy)| (name.clone(), proxy.clone()))
+        .collect()
 }
 
 pub(crate) fn problems<'a>(all: impl Iterator<Item = &'a Problem>) -> Vec<String> {
@@ -32,19 +39,34 @@ pub(crate) fn problems<'a>(all: impl Iterator<Item = &'a Problem>) -> Vec<String
         Some(Subject::Object(_, key)) => (Some(&key.namespace), problem),
         _ => (None, problem),
     });
-    let text = |problem: &Problem| problem.to_string().chars().take(MAX_PROBLEM_CHARACTERS).collect();
+    let text = |problem: &Problem| {
+        problem
+            .to_string()
+            .chars()
+            .take(MAX_PROBLEM_CHARACTERS)
+            .collect()
+    };
     take_turns(by_namespace).take(MAX_PODS).map(text).collect()
 }
 
 /// Without duplicates, in the given order.
 pub(crate) fn causes(all: impl IntoIterator<Item = String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
-    let cut = all.into_iter().map(|cause| cause.chars().take(MAX_PROBLEM_CHARACTERS).collect::<String>());
-    cut.filter(|cause| seen.insert(cause.clone())).take(MAX_CAUSES).collect()
+    let cut = all.into_iter().map(|cause| {
+        cause
+            .chars()
+            .take(MAX_PROBLEM_CHARACTERS)
+            .collect::<String>()
+    });
+    cut.filter(|cause| seen.insert(cause.clone()))
+        .take(MAX_CAUSES)
+        .collect()
 }
 
 /// Groups rules by their service or port. Each item has the namespace, the key of the group, and a rule.
-pub(crate) fn rules<N: Ord, K: Ord, R>(all: impl IntoIterator<Item = (N, (K, R))>) -> BTreeMap<K, Vec<R>> {
+pub(crate) fn rules<N: Ord, K: Ord, R>(
+    all: impl IntoIterator<Item = (N, (K, R))>,
+) -> BTreeMap<K, Vec<R>> {
     let mut groups: BTreeMap<K, Vec<R>> = BTreeMap::new();
     for (key, rule) in take_turns(all).take(MAX_RULES) {
         groups.entry(key).or_default().push(rule);
@@ -61,30 +83,51 @@ mod tests {
 
     /// Many objects of the first namespace, and one of the last.
     fn keys() -> impl Iterator<Item = (&'static str, String)> {
-        (0..5_000).map(|number| ("a", number.to_string())).chain([("shop", "web".to_owned())])
+        (0..5_000)
+            .map(|number| ("a", number.to_string()))
+            .chain([("shop", "web".to_owned())])
     }
 
     #[test]
     fn namespace_with_many_entries_hides_no_other_namespace() {
-        let names: BTreeSet<_> = keys().map(|(namespace, name)| format!("{namespace}/{name}")).collect();
+        let names: BTreeSet<_> = keys()
+            .map(|(namespace, name)| format!("{namespace}/{name}"))
+            .collect();
         let listed = pods(&names);
         assert!(listed.len() == MAX_PODS && listed.contains("shop/web"));
 
-        let failing = ProxyState { connected_ms: 0, problem: Some("rejects a route".to_owned()) };
-        let mut all: BTreeMap<_, _> = names.into_iter().map(|name| (name, failing.clone())).collect();
+        let failing = ProxyState {
+            connected_ms: 0,
+            problem: Some("rejects a route".to_owned()),
+        };
+        let mut all: BTreeMap<_, _> = names
+            .into_iter()
+            .map(|name| (name, failing.clone()))
+            .collect();
         all.insert("demo/healthy".to_owned(), ProxyState::default());
         let listed = proxies(&all);
         assert!(listed.len() == MAX_PROXIES && listed.contains_key("shop/web"));
         assert!(!listed.contains_key("demo/healthy"));
 
         let problem = |(namespace, name): (&str, String)| {
-            let key = ObjectKey { namespace: namespace.into(), name: name.into() };
+            let key = ObjectKey {
+                namespace: namespace.into(),
+                name: name.into(),
+            };
             let subject = Subject::Object(&VirtualService::RESOURCE, key);
-            Problem::of_object(Severity::Error, Reason::QuotaExceeded, subject, "is ignored")
+            Problem::of_object(
+                Severity::Error,
+                Reason::QuotaExceeded,
+                subject,
+                "is ignored",
+            )
         };
         assert!(problems(Vec::from_iter(keys().map(problem)).iter())[1].contains("shop/web"));
 
         let listed = rules(keys().map(|(namespace, name)| (namespace, (namespace, name))));
-        assert_eq!((listed["a"].len(), listed["shop"].len()), (MAX_RULES - 1, 1));
+        assert_eq!(
+            (listed["a"].len(), listed["shop"].len()),
+            (MAX_RULES - 1, 1)
+        );
     }
 }

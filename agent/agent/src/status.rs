@@ -95,7 +95,10 @@ impl StatusPage {
         }
         let published = self.ir.as_ref().and_then(|ir| ir.borrow().clone());
         if let Some(published) = published.filter(|published| !published.ir.nodes.is_empty()) {
-            merge(&mut page, json!({"ambient_pods_to_replace": published.ir.ambient_pods_without_wait()}));
+            merge(
+                &mut page,
+                json!({"ambient_pods_to_replace": published.ir.ambient_pods_without_wait()}),
+            );
         }
         if let Some(replica) = &self.replica {
             merge(&mut page, json!({"replica": replica.render()}));
@@ -112,7 +115,9 @@ impl StatusPage {
         };
         let watch = client.watch.borrow().clone();
         let lease = client.lease.borrow().clone();
-        let age = watch.last_message_at.map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX));
+        let age = watch
+            .last_message_at
+            .map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX));
         json!({
             "connected": watch.is_connected(),
             "server": watch.server,
@@ -138,23 +143,37 @@ impl StatusPage {
 
     fn source(&self) -> Value {
         let (source, routes) = (self.source.borrow(), self.route_problems.borrow());
-        let ok = source.ok() && routes.iter().all(|problem| problem.severity == Severity::Warning);
+        let ok = source.ok()
+            && routes
+                .iter()
+                .all(|problem| problem.severity == Severity::Warning);
         let problems: Vec<&Problem> = source.problems.iter().chain(routes.iter()).collect();
         json!({"ok": ok, "loaded": source.loaded, "problems": problems})
     }
 
     fn exports(&self, local: &LocalView, view: &FederationView) -> Vec<Value> {
-        let published =
-            self.client.get().map(|client| client.publish.borrow().exports.clone()).unwrap_or_default();
-        let is_follower = self.replica.as_ref().is_some_and(|replica| !replica.role.borrow().publishes());
-        let invalid = local.invalid.iter().filter(|(service, _)| !local.exports.contains_key(*service));
+        let published = self
+            .client
+            .get()
+            .map(|client| client.publish.borrow().exports.clone())
+            .unwrap_or_default();
+        let is_follower = self
+            .replica
+            .as_ref()
+            .is_some_and(|replica| !replica.role.borrow().publishes());
+        let invalid = local
+            .invalid
+            .iter()
+            .filter(|(service, _)| !local.exports.contains_key(*service));
         let invalid = invalid.map(|(service, invalid)| {
             json!({"service": service.to_string(), "state": "invalid", "reason": invalid.to_string(),
                    "revision": null})
         });
         let valid = local.exports.iter().map(|(service, own)| {
             let of_leader = if is_follower {
-                view.exports.get(service).and_then(|exporters| exporters.get(&self.plan.cluster))
+                view.exports
+                    .get(service)
+                    .and_then(|exporters| exporters.get(&self.plan.cluster))
             } else {
                 None
             };
@@ -163,12 +182,19 @@ impl StatusPage {
                 revision: view.revision,
             });
             let mut export = item_state(
-                of_leader.as_ref().or_else(|| published.get(service)).unwrap_or(&ItemState::Pending),
+                of_leader
+                    .as_ref()
+                    .or_else(|| published.get(service))
+                    .unwrap_or(&ItemState::Pending),
             );
             let (ready, total) = (own.export.ready(), own.export.total());
-            merge(&mut export, json!({"service": service.to_string(), "ready": ready, "total": total}));
+            merge(
+                &mut export,
+                json!({"service": service.to_string(), "ready": ready, "total": total}),
+            );
             let error = local.invalid.get(service);
-            let problem = error.map(|error| format!("{error}; the last valid settings stay in use"));
+            let problem =
+                error.map(|error| format!("{error}; the last valid settings stay in use"));
             if let Some(problem) = problem.or_else(|| local.warning(service, view)) {
                 merge(&mut export, json!({"problem": problem}));
             }
@@ -187,8 +213,12 @@ impl StatusPage {
     fn imports(&self, view: &FederationView, local: &LocalView) -> Vec<Value> {
         let imported = imports(view, local, &self.plan).into_iter();
         let rendered = imported.map(|imported| {
-            let conflicts: Vec<&str> =
-                imported.import.conflicts.keys().map(|conflict| conflict.reason()).collect();
+            let conflicts: Vec<&str> = imported
+                .import
+                .conflicts
+                .keys()
+                .map(|conflict| conflict.reason())
+                .collect();
             json!({
                 "service": imported.import.service.to_string(),
                 "host": imported.import.service.host(),
@@ -251,7 +281,9 @@ fn item_state(state: &ItemState) -> Value {
         ItemState::Committed { revision, .. } => {
             json!({"state": "committed", "reason": null, "revision": revision})
         }
-        ItemState::Refused { reason, message, .. } => {
+        ItemState::Refused {
+            reason, message, ..
+        } => {
             json!({"state": "refused", "reason": format!("{reason}: {message}"), "revision": null})
         }
     }

@@ -43,14 +43,21 @@ impl Changes {
         let last = last.and_then(|last| Some((last, last.nodes.get(proxy)?)));
         // The order of all endpoints depends on the topology.
         let last = last.filter(|(_, last)| last.topology == node.topology);
-        let (old, new) =
-            (last.map(|(ir, node)| NodeView::new(ir, node)).unwrap_or_default(), NodeView::new(ir, node));
+        let (old, new) = (
+            last.map(|(ir, node)| NodeView::new(ir, node))
+                .unwrap_or_default(),
+            NodeView::new(ir, node),
+        );
         let route = |&(backend, waypoint): &Routed<'_>| {
             Route::new(backend, waypoint, &node.topology, &ir.trust().cluster).into()
         };
         Some(Self {
             is_complete: last.is_none(),
-            federation: if old.federation == new.federation { None } else { new.federation },
+            federation: if old.federation == new.federation {
+                None
+            } else {
+                new.federation
+            },
             routes: diff(&old.routes, &new.routes, route),
             peers: diff(&old.peers, &new.peers, |pod| Peer {
                 id: pod.id.clone(),
@@ -75,7 +82,11 @@ impl Changes {
                 waypoint.equals.clear();
             }
         }
-        Self { classes: Vec::new(), class_routes: Vec::new(), ..self }
+        Self {
+            classes: Vec::new(),
+            class_routes: Vec::new(),
+            ..self
+        }
     }
 
     /// Updates the configuration.
@@ -113,18 +124,29 @@ impl<'a> NodeView<'a> {
         };
         let mut classes = BTreeMap::new();
         for (uid, pod) in &node.pods {
-            let Some(network) = pod.network.clone() else { continue };
+            let Some(network) = pod.network.clone() else {
+                continue;
+            };
             let member = Member::new(ir, pod).map(Arc::new);
             view.pods.insert(
                 uid.clone(),
-                PodConfig { name: pod.key(), addresses: pod.addresses.clone(), network, member }.into(),
+                PodConfig {
+                    name: pod.key(),
+                    addresses: pod.addresses.clone(),
+                    network,
+                    member,
+                }
+                .into(),
             );
             let client = ir.for_workload(pod);
             if pod.mode.is_ambient()
                 && let Some((class, _)) = client.layers().own
             {
                 let name = Arc::from(class.to_string());
-                if *classes.entry(class).or_insert_with(|| view.add_class_routes(ir, &name, client)) {
+                if *classes
+                    .entry(class)
+                    .or_insert_with(|| view.add_class_routes(ir, &name, client))
+                {
                     view.classes.insert(pod.key(), name);
                 }
             }
@@ -137,12 +159,14 @@ impl<'a> NodeView<'a> {
         let differs = |own: &&Arc<Backend>| {
             let common = client.layers().common.get(&own.id);
             common.is_some_and(|common| {
-                (&common.port, &common.hints, &common.locality) != (&own.port, &own.hints, &own.locality)
+                (&common.port, &common.hints, &common.locality)
+                    != (&own.port, &own.hints, &own.locality)
             })
         };
         let before = self.class_routes.len();
         let routes = by_address(ir, client.own_backends().filter(differs));
-        self.class_routes.extend(routes.map(|(address, routed)| ((Arc::clone(class), address), routed)));
+        self.class_routes
+            .extend(routes.map(|(address, routed)| ((Arc::clone(class), address), routed)));
         self.class_routes.len() > before
     }
 }
@@ -151,10 +175,16 @@ fn by_address<'a>(
     ir: &'a Ir,
     backends: impl Iterator<Item = &'a Arc<Backend>>,
 ) -> impl Iterator<Item = (SocketAddr, Routed<'a>)> {
-    backends.filter(|backend| backend.id.subset.is_none()).flat_map(|backend| {
-        let routed = (backend, ir.routing_waypoint(&backend.id));
-        backend.port.vip.iter().map(move |vip| (SocketAddr::new(*vip, backend.id.port.port.get()), routed))
-    })
+    backends
+        .filter(|backend| backend.id.subset.is_none())
+        .flat_map(|backend| {
+            let routed = (backend, ir.routing_waypoint(&backend.id));
+            backend
+                .port
+                .vip
+                .iter()
+                .map(move |vip| (SocketAddr::new(*vip, backend.id.port.port.get()), routed))
+        })
 }
 
 fn diff<K: Ord + Clone, V: Eq, T>(
@@ -163,7 +193,9 @@ fn diff<K: Ord + Clone, V: Eq, T>(
     convert: impl Fn(&V) -> T,
 ) -> Patch<K, T> {
     let removed = last.keys().filter(|key| !next.contains_key(key));
-    let changed = next.iter().filter(|(key, value)| last.get(key) != Some(value));
+    let changed = next
+        .iter()
+        .filter(|(key, value)| last.get(key) != Some(value));
     removed
         .map(|key| (key.clone(), None))
         .chain(changed.map(|(key, value)| (key.clone(), Some(convert(value)))))
@@ -196,7 +228,10 @@ mod tests {
             };
             let mut config = NodeConfig::default();
             changes.in_version(version).apply(&mut config);
-            assert_eq!(["shop/cart", "demo/web"].map(|pod| config.route(pod, address).is_some()), expected);
+            assert_eq!(
+                ["shop/cart", "demo/web"].map(|pod| config.route(pod, address).is_some()),
+                expected
+            );
         }
     }
 }

@@ -63,19 +63,32 @@ impl NodeConfig {
         if let Some(route) = own.or_else(|| self.routes.get(&destination)) {
             return Some(Arc::clone(route));
         }
-        let peer = self.peers.get(&destination.ip()).filter(|peer| peer.mtls.contains(destination.port()))?;
+        let peer = self
+            .peers
+            .get(&destination.ip())
+            .filter(|peer| peer.mtls.contains(destination.port()))?;
         let via = Via::sidecar(destination.port(), POD_HOST, [peer.id.clone()]);
-        let target = Target::new(destination, self.federation.as_ref()?.trust.cluster.clone(), via);
+        let target = Target::new(
+            destination,
+            self.federation.as_ref()?.trust.cluster.clone(),
+            via,
+        );
         Some(Route::to(vec![target]).into())
     }
 
     /// Whether the proxy of the client must detect HTTP, because a sidecar selects its filters before it decrypts a connection.
     pub fn needs_detection(&self, route: &Route) -> bool {
-        let ignores_http =
-            |target: &Target| self.peers.get(&target.address.ip()).is_some_and(|peer| !peer.reads_http);
+        let ignores_http = |target: &Target| {
+            self.peers
+                .get(&target.address.ip())
+                .is_some_and(|peer| !peer.reads_http)
+        };
         route.port.app == AppProtocol::Undeclared
             && (route.http.is_some()
-                || route.port.targets().any(|target| target.via.reaches_workload() && !ignores_http(target)))
+                || route
+                    .port
+                    .targets()
+                    .any(|target| target.via.reaches_workload() && !ignores_http(target)))
     }
 }
 
@@ -88,7 +101,14 @@ impl PodConfig {
             .waypoint
             .as_ref()
             .filter(|waypoint| waypoint.route.port.targets().next().is_none())?;
-        let state = if waypoint.id.is_some() { "has no ready pod" } else { "does not exist" };
-        Some(format!("the waypoint {} of {} {state}", waypoint.name, self.name))
+        let state = if waypoint.id.is_some() {
+            "has no ready pod"
+        } else {
+            "does not exist"
+        };
+        Some(format!(
+            "the waypoint {} of {} {state}",
+            waypoint.name, self.name
+        ))
     }
 }

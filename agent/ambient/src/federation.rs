@@ -30,8 +30,14 @@ struct Message {
 
 impl Federation {
     pub(crate) fn new(clusterset: &Clusterset) -> Self {
-        let exports = clusterset.exports.iter().map(|(id, export)| (id.clone(), export.scope.clone()));
-        Self { trust: Arc::clone(&clusterset.trust), exports: Arc::new(exports.collect()) }
+        let exports = clusterset
+            .exports
+            .iter()
+            .map(|(id, export)| (id.clone(), export.scope.clone()));
+        Self {
+            trust: Arc::clone(&clusterset.trust),
+            exports: Arc::new(exports.collect()),
+        }
     }
 
     /// The CAs of the local trust domain.
@@ -41,15 +47,40 @@ impl Federation {
 }
 
 impl From<Message> for Federation {
-    fn from(Message { cluster, trust_domain, bundles, clusters, exports }: Message) -> Self {
-        let bundles = bundles.into_iter().map(|bundle| (bundle.trust_domain.clone(), bundle)).collect();
-        Self { trust: Trust { cluster, trust_domain, bundles, cluster_domains: clusters }.into(), exports }
+    fn from(
+        Message {
+            cluster,
+            trust_domain,
+            bundles,
+            clusters,
+            exports,
+        }: Message,
+    ) -> Self {
+        let bundles = bundles
+            .into_iter()
+            .map(|bundle| (bundle.trust_domain.clone(), bundle))
+            .collect();
+        Self {
+            trust: Trust {
+                cluster,
+                trust_domain,
+                bundles,
+                cluster_domains: clusters,
+            }
+            .into(),
+            exports,
+        }
     }
 }
 
 impl From<Federation> for Message {
     fn from(Federation { trust, exports }: Federation) -> Self {
-        let Trust { cluster, trust_domain, bundles, cluster_domains } = Arc::unwrap_or_clone(trust);
+        let Trust {
+            cluster,
+            trust_domain,
+            bundles,
+            cluster_domains,
+        } = Arc::unwrap_or_clone(trust);
         Self {
             cluster,
             trust_domain,

@@ -56,9 +56,16 @@ impl Member {
         if !pod.mode.is_ambient() {
             return None;
         }
-        let ConnectionChecks { mtls_required, policies, .. } = ir.checks(pod);
-        let tcp_ports =
-            pod.protocols.iter().filter(|(_, app)| **app == AppProtocol::Tcp).map(|(port, _)| *port);
+        let ConnectionChecks {
+            mtls_required,
+            policies,
+            ..
+        } = ir.checks(pod);
+        let tcp_ports = pod
+            .protocols
+            .iter()
+            .filter(|(_, app)| **app == AppProtocol::Tcp)
+            .map(|(port, _)| *port);
         let with_host = |id: &ServiceId| (id.clone(), Domain::Cluster.host(id).into());
         Some(Self {
             id: pod.id.clone(),
@@ -66,13 +73,21 @@ impl Member {
             policy: ConnectionPolicy::new(&policies, mtls_required, tcp_ports.collect()),
             waypoint: PodWaypoint::new(ir, pod, &policies),
             services: ir.services_of(pod).cloned().collect(),
-            port_services: pod.port_services.iter().map(|(port, id)| (*port, with_host(id))).collect(),
+            port_services: pod
+                .port_services
+                .iter()
+                .map(|(port, id)| (*port, with_host(id)))
+                .collect(),
         })
     }
 
     /// The checks of the node proxy for connections that take `hop`.
     pub fn checks(&self, federation: &Federation, hop: Hop) -> ConnectionChecks<impl PolicyStage> {
-        let hop = if self.waypoint.is_some() { hop } else { Hop::Direct };
+        let hop = if self.waypoint.is_some() {
+            hop
+        } else {
+            Hop::Direct
+        };
         ConnectionChecks {
             trust: Arc::clone(&federation.trust),
             exports: Arc::clone(&federation.exports),
@@ -92,7 +107,9 @@ impl Member {
             }
             return Err("the client is not the waypoint of the pod".to_owned());
         }
-        let decision = self.checks(federation, inbound.hop).decide(inbound.service.as_ref(), inbound.call());
+        let decision = self
+            .checks(federation, inbound.hop)
+            .decide(inbound.service.as_ref(), inbound.call());
         if decision.verdict != Verdict::Allowed {
             return Err(decision.reason);
         }
@@ -101,12 +118,18 @@ impl Member {
 
     /// A client must not gain access by the identity of a waypoint, unless a policy names that waypoint.
     fn authorize_routed(&self, federation: &Federation, inbound: &Inbound) -> Result<(), String> {
-        let (Some(waypoint), Some(client)) = (&inbound.client, &inbound.routed_for) else { return Ok(()) };
+        let (Some(waypoint), Some(client)) = (&inbound.client, &inbound.routed_for) else {
+            return Ok(());
+        };
         let (rules, sent) = match &self.waypoint {
             Some(own) if inbound.hop == Hop::ToWaypoint => (&own.rules, Sent::Any),
             _ => (&self.policy.rules, Sent::Tcp),
         };
-        let mut call = Call { client: Some(client), sent, ..inbound.call() };
+        let mut call = Call {
+            client: Some(client),
+            sent,
+            ..inbound.call()
+        };
         call.connection.source = None;
         let own = &federation.trust.trust_domain;
         if rules.favors(own, waypoint, Some(client))
@@ -123,7 +146,10 @@ impl Member {
     pub fn denies_all_requests(&self, federation: &Federation, inbound: &Inbound) -> bool {
         inbound.hop == Hop::ToWaypoint
             && self.waypoint.as_ref().is_some_and(|waypoint| {
-                waypoint.rules.decide(&federation.trust.trust_domain, inbound.call(), true).verdict
+                waypoint
+                    .rules
+                    .decide(&federation.trust.trust_domain, inbound.call(), true)
+                    .verdict
                     == Verdict::Denied
             })
     }

@@ -25,9 +25,14 @@ pub struct ConnectionPolicy {
 impl ConnectionPolicy {
     /// `tcp_ports` are those that declare another protocol than HTTP.
     pub fn new(policies: &EffectivePolicies, required: PortSet, tcp_ports: BTreeSet<u16>) -> Self {
-        let tokens =
-            policies.authentications.first().map(|(name, _)| format!("RequestAuthentication {name}"));
-        let limit = policies.rate_limits.first().map(|(name, _)| format!("RateLimitPolicy {name}"));
+        let tokens = policies
+            .authentications
+            .first()
+            .map(|(name, _)| format!("RequestAuthentication {name}"));
+        let limit = policies
+            .rate_limits
+            .first()
+            .map(|(name, _)| format!("RateLimitPolicy {name}"));
         Self {
             required,
             rules: policies.tcp.clone(),
@@ -45,7 +50,10 @@ impl PolicyStage for AtHop<'_> {
     fn evaluate(&self, own: &TrustDomain, call: Call<'_>) -> Decision {
         let Self(policy, hop) = *self;
         if hop == Hop::ToWaypoint {
-            return Decision { verdict: Verdict::Allowed, reason: "the waypoint decides".to_owned() };
+            return Decision {
+                verdict: Verdict::Allowed,
+                reason: "the waypoint decides".to_owned(),
+            };
         }
         if let Some(name) = &policy.http_policy
             && hop == Hop::Direct
@@ -56,9 +64,18 @@ impl PolicyStage for AtHop<'_> {
                 reason: format!("{name} needs a waypoint or a sidecar"),
             };
         }
-        let mut decision = policy.rules.decide(own, Call { sent: Sent::Tcp, ..call }, true);
+        let mut decision = policy.rules.decide(
+            own,
+            Call {
+                sent: Sent::Tcp,
+                ..call
+            },
+            true,
+        );
         if decision.verdict == Verdict::Denied && policy.has_http_rules && hop == Hop::Direct {
-            decision.reason.push_str("; conditions on HTTP requests need a waypoint or a sidecar");
+            decision
+                .reason
+                .push_str("; conditions on HTTP requests need a waypoint or a sidecar");
         }
         decision
     }

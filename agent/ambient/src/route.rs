@@ -27,7 +27,12 @@ impl Route {
     /// A route without a service.
     pub fn to(targets: Vec<Target>) -> Self {
         let port = EgressListener::new(AppProtocol::Undeclared, targets);
-        Self { service: None, port, http: None, gateways: BTreeMap::new() }
+        Self {
+            service: None,
+            port,
+            http: None,
+            gateways: BTreeMap::new(),
+        }
     }
 
     /// The route of clients on a node in the cluster `local`.
@@ -37,8 +42,9 @@ impl Route {
         node: &[Topology],
         local: &ClusterId,
     ) -> Self {
-        let gateways =
-            |endpoint: &Endpoint| Some((endpoint.address, endpoint.remote.as_ref()?.gateways.clone()));
+        let gateways = |endpoint: &Endpoint| {
+            Some((endpoint.address, endpoint.remote.as_ref()?.gateways.clone()))
+        };
         let encode = |port: &PortEndpoints| Self {
             service: Some((backend.id.port.service.clone(), backend.id.host().into())),
             port: port.into(),
@@ -46,9 +52,12 @@ impl Route {
             gateways: port.endpoints().filter_map(gateways).collect(),
         };
         let port = backend.preferring(backend.relevant_place(node));
-        let http =
-            waypoint.map(|waypoint| encode(&through(waypoint, port.clone(), &backend.id, local)).into());
-        Self { http, ..encode(&port) }
+        let http = waypoint
+            .map(|waypoint| encode(&through(waypoint, port.clone(), &backend.id, local)).into());
+        Self {
+            http,
+            ..encode(&port)
+        }
     }
 
     /// The addresses at which a target is reachable, in the order to try them.
@@ -60,22 +69,37 @@ impl Route {
 }
 
 /// Replaces the endpoints that the waypoint can reach. Its Envoys get the priority and the total weight of the first ones.
-fn through(waypoint: &Waypoint, mut port: PortEndpoints, id: &BackendId, local: &ClusterId) -> PortEndpoints {
+fn through(
+    waypoint: &Waypoint,
+    mut port: PortEndpoints,
+    id: &BackendId,
+    local: &ClusterId,
+) -> PortEndpoints {
     let count = u32::try_from(waypoint.endpoints.len()).unwrap_or(u32::MAX);
     let is_replaced = |endpoint: &Endpoint| waypoint.follows_istio || endpoint.cluster == *local;
     let priorities = Arc::make_mut(&mut port.priorities);
     if priorities.is_empty() {
         priorities.push(Priority::default());
     }
-    let first =
-        priorities.iter().position(|priority| priority.endpoints.iter().any(is_replaced)).unwrap_or_default();
+    let first = priorities
+        .iter()
+        .position(|priority| priority.endpoints.iter().any(is_replaced))
+        .unwrap_or_default();
     for (index, Priority { endpoints }) in priorities.iter_mut().enumerate() {
         let removed = endpoints.extract_if(.., |endpoint| is_replaced(endpoint));
-        let total = removed.map(|endpoint| endpoint.weight).fold(0, u32::saturating_add);
+        let total = removed
+            .map(|endpoint| endpoint.weight)
+            .fold(0, u32::saturating_add);
         if index == first {
             // Dividing a small total between the Envoys would change the share of the other clusters.
-            let scale = if endpoints.is_empty() { 1 } else { count.max(1) };
-            endpoints.iter_mut().for_each(|remote| remote.weight = remote.weight.saturating_mul(scale));
+            let scale = if endpoints.is_empty() {
+                1
+            } else {
+                count.max(1)
+            };
+            endpoints
+                .iter_mut()
+                .for_each(|remote| remote.weight = remote.weight.saturating_mul(scale));
             let weight = (total.saturating_mul(scale) / count.max(1)).max(1);
             let envoys = waypoint.envoys(service_name(id), local);
             endpoints.extend(envoys.map(|envoy| Endpoint { weight, ..envoy }));

@@ -50,8 +50,9 @@ impl PodWaypoint {
     pub(crate) fn new(ir: &Ir, pod: &Workload, policies: &EffectivePolicies) -> Option<Self> {
         let name = pod.labels.get(USE_WAYPOINT)?.clone();
         let (waypoint, server_name) = (ir.waypoint(pod), pod_name(&pod.network.as_ref()?.uid));
-        let envoys =
-            waypoint.iter().flat_map(|waypoint| waypoint.envoys(server_name.clone(), &ir.trust().cluster));
+        let envoys = waypoint
+            .iter()
+            .flat_map(|waypoint| waypoint.envoys(server_name.clone(), &ir.trust().cluster));
         Some(Self {
             name,
             id: waypoint.map(|waypoint| waypoint.id.clone()),
@@ -60,7 +61,9 @@ impl PodWaypoint {
             protocols: pod.protocols.clone(),
             addresses: pod.addresses.clone(),
             rules: policies.http.clone(),
-            equals: waypoint.map(|waypoint| waypoint.equals.clone()).unwrap_or_default(),
+            equals: waypoint
+                .map(|waypoint| waypoint.equals.clone())
+                .unwrap_or_default(),
         })
     }
 
@@ -84,16 +87,26 @@ impl Inbound {
         waypoint: Option<&PodWaypoint>,
         protocols: &[Box<[u8]>],
     ) -> Result<(), &'static str> {
-        let Some(named) = protocols.iter().find_map(|name| name.strip_prefix(CLIENT_ALPN.as_bytes())) else {
+        let Some(named) = protocols
+            .iter()
+            .find_map(|name| name.strip_prefix(CLIENT_ALPN.as_bytes()))
+        else {
             return Ok(());
         };
-        let (source, client) = parse_client(named).ok_or("the waypoint has named an invalid client")?;
+        let (source, client) =
+            parse_client(named).ok_or("the waypoint has named an invalid client")?;
         if !self.is_from(waypoint) {
-            let peer = self.client.as_ref().filter(|peer| peer.trust_domain() == client.trust_domain());
+            let peer = self
+                .client
+                .as_ref()
+                .filter(|peer| peer.trust_domain() == client.trust_domain());
             let peer = peer.ok_or("a waypoint can name only the clients of its trust domain")?;
             if waypoint.is_some_and(|waypoint| waypoint.equals.contains(peer)) {
                 self.client = Some(client);
-            } else if protocols.iter().any(|name| **name == *OWN_IDENTITY_ALPN.as_bytes()) {
+            } else if protocols
+                .iter()
+                .any(|name| **name == *OWN_IDENTITY_ALPN.as_bytes())
+            {
                 self.routed_for = Some(client);
             } else {
                 return Err("only the waypoint of the pod can name a client");
@@ -104,7 +117,8 @@ impl Inbound {
         // The waypoint can have used another IP family than the client.
         let mut addresses = waypoint.iter().flat_map(|waypoint| &waypoint.addresses);
         let own = addresses.find(|own| own.is_ipv4() == self.source.is_ipv4());
-        self.destination.set_ip(*own.ok_or("the pod has no address in the IP family of the client")?);
+        self.destination
+            .set_ip(*own.ok_or("the pod has no address in the IP family of the client")?);
         Ok(())
     }
 

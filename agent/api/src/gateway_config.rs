@@ -34,7 +34,8 @@ impl TryFrom<wire::GatewayConfig> for GatewayConfig {
                 )?,
             },
             peers: field::map("peers", from.peers, usize::MAX, peer)?,
-            paths: paths::from_wire(from.paths.unwrap_or_default()).map_err(|error| error.under("paths"))?,
+            paths: paths::from_wire(from.paths.unwrap_or_default())
+                .map_err(|error| error.under("paths"))?,
             ingress: field::map("ingress", from.ingress, usize::MAX, ingress_route)?,
             egress: field::map("egress", from.egress, usize::MAX, egress_listener)?,
             udp_ingress: field::map("udp_ingress", from.udp_ingress, usize::MAX, ingress_route)?,
@@ -61,7 +62,11 @@ impl From<&GatewayConfig> for wire::GatewayConfig {
             peers: peers_to_wire(&from.peers),
             paths: paths::to_wire(&from.paths),
             drains: drains::to_wire(&from.drains),
-            withheld_endpoints: from.withheld_endpoints.iter().map(ToString::to_string).collect(),
+            withheld_endpoints: from
+                .withheld_endpoints
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
             cluster_domains: from
                 .trust
                 .cluster_domains
@@ -97,7 +102,12 @@ fn trust_bundle(from: wire::TrustBundle) -> Result<(TrustDomain, Bundle), Conver
     let bundle = Bundle {
         retired: bundle::retired(from.retired)?,
         revoked: bundle::revoked(from.revoked_identities, from.revoked_certificates)?,
-        ..Bundle::new(trust_domain.clone(), authorities, from.sequence, from.refresh_hint_seconds)
+        ..Bundle::new(
+            trust_domain.clone(),
+            authorities,
+            from.sequence,
+            from.refresh_hint_seconds,
+        )
     };
     Ok((trust_domain, bundle))
 }
@@ -106,13 +116,16 @@ fn ingress_route(from: wire::IngressRoute) -> Result<(ServicePortId, ExportedPor
     from.try_into()
 }
 
-fn egress_listener(from: wire::EgressListener) -> Result<(ServicePortId, EgressListener), ConvertError> {
+fn egress_listener(
+    from: wire::EgressListener,
+) -> Result<(ServicePortId, EgressListener), ConvertError> {
     from.try_into()
 }
 
 fn peer(from: wire::PeerCluster) -> Result<(ClusterId, BTreeSet<SocketAddr>), ConvertError> {
-    let gateways =
-        field::list("gateways", from.gateways, MAX_GATEWAYS, |text| field::socket_address("", &text))?;
+    let gateways = field::list("gateways", from.gateways, MAX_GATEWAYS, |text| {
+        field::socket_address("", &text)
+    })?;
     Ok((field::parse("cluster", &from.cluster)?, gateways))
 }
 
@@ -125,7 +138,10 @@ fn peers_to_wire(peers: &BTreeMap<ClusterId, BTreeSet<SocketAddr>>) -> Vec<wire:
 }
 
 fn cluster_domain(from: wire::ClusterDomain) -> Result<(TrustDomain, ClusterId), ConvertError> {
-    Ok((field::parse("trust_domain", &from.trust_domain)?, field::parse("cluster", &from.cluster)?))
+    Ok((
+        field::parse("trust_domain", &from.trust_domain)?,
+        field::parse("cluster", &from.cluster)?,
+    ))
 }
 
 /// Converts the fields that identify a service port in ingress and egress.
@@ -134,5 +150,8 @@ fn service_port(namespace: &str, service: &str, port: u32) -> Result<ServicePort
         namespace: field::parse("namespace", namespace)?,
         name: field::parse("service", service)?,
     };
-    Ok(ServicePortId { service, port: field::port("port", port)? })
+    Ok(ServicePortId {
+        service,
+        port: field::port("port", port)?,
+    })
 }

@@ -16,6 +16,9 @@ impl TryFrom<CalledRequest> for TrafficReport {
 
 impl From<&TrafficReport> for CalledRequest {
     fn from(from: &TrafficReport) -> Self {
-        Self { calls: from.imports.iter().map(import_to_wire).collect(), edges: edges_to_wire(&from.edges) }
+        Self {
+            calls: from.imports.iter().map(import_to_wire).collect(),
+            edges: edges_to_wire(&from.edges),
+        }
     }
 }

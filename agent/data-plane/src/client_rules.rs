@@ -62,7 +62,9 @@ impl ClientIdentity {
             return false;
         }
         if client.is_gateway() && !grants {
-            return self.trust_domain(own).is_none_or(|domain| domain == client.trust_domain().as_str());
+            return self
+                .trust_domain(own)
+                .is_none_or(|domain| domain == client.trust_domain().as_str());
         }
         let (domain, path) = (client.trust_domain(), client.path());
         let is_reached = || !grants || domain == own;
@@ -72,10 +74,14 @@ impl ClientIdentity {
                 glob.matches(&format!("{domain}{path}")) && (names_domain || is_reached())
             }
             Self::Namespace(namespace) => {
-                client.namespace().is_some_and(|name| namespace.matches(name)) && is_reached()
+                client
+                    .namespace()
+                    .is_some_and(|name| namespace.matches(name))
+                    && is_reached()
             }
             Self::Account { namespace, name } => {
-                path.strip_prefix("/ns/").and_then(|path| path.split_once("/sa/"))
+                path.strip_prefix("/ns/")
+                    .and_then(|path| path.split_once("/sa/"))
                     == Some((namespace.as_str(), name.as_str()))
                     && is_reached()
             }
@@ -91,7 +97,9 @@ impl ClientIdentity {
                 (glob, true) => Some(Self::Principal(glob)),
                 _ if !grants => Some(self.clone()),
                 (Glob::Any, _) => prefix(format!("{origin}/")),
-                (Glob::Prefix(text), _) if origin.as_str().starts_with(&text) => prefix(format!("{origin}/")),
+                (Glob::Prefix(text), _) if origin.as_str().starts_with(&text) => {
+                    prefix(format!("{origin}/"))
+                }
                 _ => None,
             },
             _ if !grants => Some(self.clone()),
@@ -99,15 +107,17 @@ impl ClientIdentity {
             Self::Namespace(Glob::Prefix(name)) => prefix(format!("{origin}/ns/{name}")),
             Self::Namespace(Glob::Any) => prefix(format!("{origin}/ns/")),
             Self::Namespace(Glob::Suffix(_)) => None,
-            Self::Account { namespace, name } => {
-                Some(Self::Principal(Glob::Exact(format!("{origin}/ns/{namespace}/sa/{name}"))))
-            }
+            Self::Account { namespace, name } => Some(Self::Principal(Glob::Exact(format!(
+                "{origin}/ns/{namespace}/sa/{name}"
+            )))),
         }
     }
 
     /// The trust domain that it names. `None` for a wildcard, a namespace or a service account.
     pub fn trust_domain(&self, own: &TrustDomain) -> Option<String> {
-        let Self::Principal(glob) = self else { return None };
+        let Self::Principal(glob) = self else {
+            return None;
+        };
         let (glob, names_domain) = glob.with_domain(own);
         names_domain.then(|| glob.domain().unwrap_or_default().to_owned())
     }
@@ -118,7 +128,8 @@ impl Glob {
     pub fn with_domain(&self, own: &TrustDomain) -> (Self, bool) {
         let write_out = |text: &str| {
             let text = text.strip_prefix("spiffe://").unwrap_or(text);
-            text.strip_prefix(OWN).map_or_else(|| text.to_owned(), |rest| format!("{own}/{rest}"))
+            text.strip_prefix(OWN)
+                .map_or_else(|| text.to_owned(), |rest| format!("{own}/{rest}"))
         };
         match self {
             Self::Exact(text) => (Self::Exact(write_out(text)), true),
@@ -139,14 +150,23 @@ impl ClientRules {
     /// Whether a client may call the service. `own` is the trust domain of the called cluster.
     pub fn allow(&self, client: &SpiffeId, own: &TrustDomain) -> bool {
         let matches = |rule: &ClientRule, grants: bool| {
-            rule.iter().all(|ClientCondition { clients, is_negated }| {
-                let includes =
-                    |identity: &ClientIdentity| identity.includes(client, own, grants != *is_negated);
-                clients.iter().any(includes) != *is_negated
-            })
+            rule.iter().all(
+                |ClientCondition {
+                     clients,
+                     is_negated,
+                 }| {
+                    let includes = |identity: &ClientIdentity| {
+                        identity.includes(client, own, grants != *is_negated)
+                    };
+                    clients.iter().any(includes) != *is_negated
+                },
+            )
         };
         !self.deny.iter().any(|rule| matches(rule, false))
-            && self.allow.iter().all(|rules| rules.iter().any(|rule| matches(rule, true)))
+            && self
+                .allow
+                .iter()
+                .all(|rules| rules.iter().any(|rule| matches(rule, true)))
     }
 }
 
@@ -169,7 +189,10 @@ mod tests {
     }
 
     fn rule(identity: ClientIdentity, is_negated: bool) -> ClientRule {
-        vec![ClientCondition { clients: vec![identity], is_negated }]
+        vec![ClientCondition {
+            clients: vec![identity],
+            is_negated,
+        }]
     }
 
     #[test]
@@ -180,26 +203,57 @@ mod tests {
             "spiffe://west.lab/ns/shop/sa/web",
             "spiffe://west.lab/isthmus/gateway",
         ];
-        let allowed = |rules: ClientRules| clients.map(|id| rules.allow(&id.parse().unwrap(), &own));
-        let allow = |rule: ClientRule| ClientRules { allow: vec![vec![rule]], ..ClientRules::default() };
-        let deny = |rule: ClientRule| ClientRules { deny: vec![rule], ..ClientRules::default() };
+        let allowed =
+            |rules: ClientRules| clients.map(|id| rules.allow(&id.parse().unwrap(), &own));
+        let allow = |rule: ClientRule| ClientRules {
+            allow: vec![vec![rule]],
+            ..ClientRules::default()
+        };
+        let deny = |rule: ClientRule| ClientRules {
+            deny: vec![rule],
+            ..ClientRules::default()
+        };
         let shop = || ClientIdentity::Namespace(Glob::Exact("shop".to_owned()));
-        let web = || ClientIdentity::Account { namespace: "shop".to_owned(), name: "web".to_owned() };
+        let web = || ClientIdentity::Account {
+            namespace: "shop".to_owned(),
+            name: "web".to_owned(),
+        };
         for (rules, expected) in [
             (ClientRules::default(), [true, true, true]),
-            (allow(rule(principal("cluster.local/ns/shop/sa/web"), false)), [true, false, false]),
-            (allow(rule(principal("west.lab/*"), false)), [false, true, true]),
-            (allow(rule(principal("west.lab/ns/shop/*"), false)), [false, true, false]),
+            (
+                allow(rule(principal("cluster.local/ns/shop/sa/web"), false)),
+                [true, false, false],
+            ),
+            (
+                allow(rule(principal("west.lab/*"), false)),
+                [false, true, true],
+            ),
+            (
+                allow(rule(principal("west.lab/ns/shop/*"), false)),
+                [false, true, false],
+            ),
             (allow(rule(principal("*"), false)), [true, false, false]),
             (allow(rule(shop(), false)), [true, false, false]),
             (allow(rule(web(), false)), [true, false, false]),
             // The client of the gateway could belong to the namespace.
             (allow(rule(shop(), true)), [false, false, false]),
             (deny(rule(shop(), false)), [false, false, false]),
-            (deny(rule(principal("east.lab/ns/shop/*"), false)), [false, true, true]),
-            (deny(rule(principal("*/sa/other"), false)), [true, true, false]),
+            (
+                deny(rule(principal("east.lab/ns/shop/*"), false)),
+                [false, true, true],
+            ),
+            (
+                deny(rule(principal("*/sa/other"), false)),
+                [true, true, false],
+            ),
             (deny(rule(shop(), true)), [true, false, false]),
-            (ClientRules { allow: vec![Vec::new()], ..ClientRules::default() }, [false; 3]),
+            (
+                ClientRules {
+                    allow: vec![Vec::new()],
+                    ..ClientRules::default()
+                },
+                [false; 3],
+            ),
         ] {
             assert_eq!(allowed(rules.clone()), expected, "{rules:?}");
         }

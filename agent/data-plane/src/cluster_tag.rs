@@ -29,14 +29,18 @@ impl ClusterTag {
 
     /// Puts a tag before a subset or a name.
     pub fn prepend(tag: Option<Self>, text: &str) -> String {
-        tag.map_or_else(|| text.to_owned(), |Self(hash)| format!("{PREFIX}{hash:0HEX_DIGITS$x}.{text}"))
+        tag.map_or_else(
+            || text.to_owned(),
+            |Self(hash)| format!("{PREFIX}{hash:0HEX_DIGITS$x}.{text}"),
+        )
     }
 
     /// The reverse of [`Self::prepend`].
     pub fn strip(text: &str) -> (Option<Self>, &str) {
         let tagged = || {
             let (hash, rest) = text.strip_prefix(PREFIX)?.split_once('.')?;
-            let is_hash = hash.len() == HEX_DIGITS && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+            let is_hash =
+                hash.len() == HEX_DIGITS && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
             is_hash.then_some((u64::from_str_radix(hash, 16).ok().map(Self), rest))
         };
         tagged().unwrap_or((None, text))
@@ -44,7 +48,9 @@ impl ClusterTag {
 
     /// The tag in the server name of a service port or of a probe.
     pub fn in_server_name(name: &str) -> Option<Self> {
-        let after_port = name.strip_prefix(SNI_PREFIX).and_then(|rest| rest.split_once("_."));
+        let after_port = name
+            .strip_prefix(SNI_PREFIX)
+            .and_then(|rest| rest.split_once("_."));
         Self::strip(after_port.map_or(name, |(_port, rest)| rest)).0
     }
 }
@@ -58,14 +64,20 @@ mod tests {
 
     #[test]
     fn tag_is_found_in_names_of_services_and_probes() {
-        let (tag, port) = (Some(ClusterTag::of(&parse("west"))), parse::<ServicePortId>("demo/echo:80"));
+        let (tag, port) = (
+            Some(ClusterTag::of(&parse("west"))),
+            parse::<ServicePortId>("demo/echo:80"),
+        );
         for subset in ["", "v2"] {
             let tagged = ClusterTag::prepend(tag, subset);
             assert_eq!(ClusterTag::strip(&tagged), (tag, subset));
             assert_eq!(ClusterTag::in_server_name(&port.subset_sni(&tagged)), tag);
             assert_eq!(ClusterTag::in_server_name(&port.subset_sni(subset)), None);
         }
-        assert_eq!(ClusterTag::in_server_name(&ClusterTag::prepend(tag, "probe.isthmus.internal")), tag);
+        assert_eq!(
+            ClusterTag::in_server_name(&ClusterTag::prepend(tag, "probe.isthmus.internal")),
+            tag
+        );
         for other in ["c_123.v2", "c_+23456789abc.v2", "c_0123456789ab"] {
             assert_eq!(ClusterTag::strip(other), (None, other));
         }

@@ -68,14 +68,21 @@ pub struct EndpointSelector {
 impl EndpointSelector {
     /// Accepts any endpoint of the service as a substitute.
     pub fn new(id: EndpointId, identity: Option<&SpiffeId>) -> Self {
-        Self { id, identity: Tag::of_identity(identity), labels: Some(Vec::new()) }
+        Self {
+            id,
+            identity: Tag::of_identity(identity),
+            labels: Some(Vec::new()),
+        }
     }
 
     /// Accepts only substitutes with these labels, and none if the labels do not fit into the SNI.
     #[must_use]
     pub fn within<'a>(self, labels: impl Iterator<Item = (&'a String, &'a String)>) -> Self {
         let labels: Vec<Tag> = labels.map(Tag::of_label).collect();
-        Self { labels: (labels.len() <= MAX_LABELS).then_some(labels), ..self }
+        Self {
+            labels: (labels.len() <= MAX_LABELS).then_some(labels),
+            ..self
+        }
     }
 
     /// Parses the subset of an SNI. `None` if it is no selector.
@@ -83,10 +90,16 @@ impl EndpointSelector {
         let exact = subset.strip_prefix(EXACT_PREFIX);
         let bytes = hex::decode(exact.or_else(|| subset.strip_prefix(PREFIX))?).ok()?;
         let (id, rest) = bytes.split_first_chunk()?;
-        let ([identity, labels @ ..], []) = rest.as_chunks() else { return None };
+        let ([identity, labels @ ..], []) = rest.as_chunks() else {
+            return None;
+        };
         let tag = |bytes: &[u8; 4]| Tag(u32::from_be_bytes(*bytes));
         let labels = exact.is_none().then(|| labels.iter().map(tag).collect());
-        Some(Self { id: EndpointId(u64::from_be_bytes(*id)), identity: tag(identity), labels })
+        Some(Self {
+            id: EndpointId(u64::from_be_bytes(*id)),
+            identity: tag(identity),
+            labels,
+        })
     }
 
     /// Whether the endpoint is the selected one or a substitute, apart from its identity.
@@ -100,7 +113,16 @@ impl EndpointSelector {
 
 impl fmt::Display for EndpointSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", if self.labels.is_some() { PREFIX } else { EXACT_PREFIX }, self.id)?;
+        write!(
+            f,
+            "{}{}",
+            if self.labels.is_some() {
+                PREFIX
+            } else {
+                EXACT_PREFIX
+            },
+            self.id
+        )?;
         [&self.identity]
             .into_iter()
             .chain(self.labels.iter().flatten())
@@ -117,10 +139,12 @@ mod tests {
     #[test]
     fn selector_fits_into_a_dns_label() {
         for count in 0..=MAX_LABELS + 1 {
-            let labels: BTreeMap<_, _> =
-                (0..count).map(|key| (key.to_string(), "value".to_owned())).collect();
+            let labels: BTreeMap<_, _> = (0..count)
+                .map(|key| (key.to_string(), "value".to_owned()))
+                .collect();
             let identity = parse("spiffe://west.lab/ns/demo/sa/web");
-            let selector = EndpointSelector::new(EndpointId(7), Some(&identity)).within(labels.iter());
+            let selector =
+                EndpointSelector::new(EndpointId(7), Some(&identity)).within(labels.iter());
             assert_eq!(selector.labels.is_some(), count <= MAX_LABELS);
             let text = selector.to_string();
             // The SNI adds an underscore.

@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::client_rules::ClientRules;
 use crate::endpoint_selector::TraitsByAddress;
-use crate::{Admission, CompletedDrain, Denial, EgressListener, GatewayPaths, ServicePortId, Trust};
+use crate::{
+    Admission, CompletedDrain, Denial, EgressListener, GatewayPaths, ServicePortId, Trust,
+};
 
 /// The configuration of a gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,17 +78,31 @@ impl ExportedPort {
     /// # Errors
     /// With the first check that fails.
     pub fn authorize(&self, trust: &Trust, client: &SpiffeId) -> Result<(), Denial> {
-        trust.admit(Admission { client: Some(client), scope: Some(&self.scope), ..Admission::default() })?;
-        if self.clients.allow(client, &trust.trust_domain) { Ok(()) } else { Err(Denial::GatewayPolicy) }
+        trust.admit(Admission {
+            client: Some(client),
+            scope: Some(&self.scope),
+            ..Admission::default()
+        })?;
+        if self.clients.allow(client, &trust.trust_domain) {
+            Ok(())
+        } else {
+            Err(Denial::GatewayPolicy)
+        }
     }
 
     /// Whether the gateway forwards TLS to this endpoint, instead of terminating mTLS.
     pub fn is_end_to_end(&self, endpoint: &SocketAddr) -> bool {
-        self.traits.get(endpoint).map_or(self.end_to_end, |traits| traits.end_to_end)
+        self.traits
+            .get(endpoint)
+            .map_or(self.end_to_end, |traits| traits.end_to_end)
     }
 
     /// The endpoints of a subset; `None` if there is no such subset. An empty name stands for all endpoints.
     pub fn endpoints_of(&self, subset: &str) -> Option<&BTreeSet<SocketAddr>> {
-        if subset.is_empty() { Some(&self.endpoints) } else { self.subsets.get(subset) }
+        if subset.is_empty() {
+            Some(&self.endpoints)
+        } else {
+            self.subsets.get(subset)
+        }
     }
 }

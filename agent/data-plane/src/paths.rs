@@ -35,7 +35,13 @@ pub struct ReverseCluster {
 impl ReverseCluster {
     /// An entry of [`GatewayPaths::reverse_from`].
     pub fn entry(cluster: ClusterId, is_relayed: bool) -> (ClusterTag, Self) {
-        (ClusterTag::of(&cluster), Self { cluster, is_relayed })
+        (
+            ClusterTag::of(&cluster),
+            Self {
+                cluster,
+                is_relayed,
+            },
+        )
     }
 }
 
@@ -54,6 +60,8 @@ impl GatewayPaths {
 
     /// The entry of `cluster` in [`Self::reverse_from`].
     pub fn reverse_cluster(&self, cluster: &ClusterId) -> Option<&ReverseCluster> {
-        self.reverse_from.get(&ClusterTag::of(cluster)).filter(|found| found.cluster == *cluster)
+        self.reverse_from
+            .get(&ClusterTag::of(cluster))
+            .filter(|found| found.cluster == *cluster)
     }
 }

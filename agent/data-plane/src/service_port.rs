@@ -73,7 +73,10 @@ impl FromStr for ServicePortId {
     fn from_str(text: &str) -> Result<Self, InvalidServicePortId> {
         let (service, port) = text.rsplit_once(':').ok_or(InvalidServicePortId::Port)?;
         let port = port.parse().map_err(|_| InvalidServicePortId::Port)?;
-        Ok(Self { service: service.parse()?, port })
+        Ok(Self {
+            service: service.parse()?,
+            port,
+        })
     }
 }
 
@@ -99,12 +102,23 @@ mod tests {
         let id: ServicePortId = "demo/echo:80".parse().unwrap();
         assert_eq!(id.to_string(), "demo/echo:80");
         assert_eq!(serde_json::to_string(&id).unwrap(), "\"demo/echo:80\"");
-        assert_eq!(serde_json::from_str::<ServicePortId>("\"demo/echo:80\"").unwrap(), id);
+        assert_eq!(
+            serde_json::from_str::<ServicePortId>("\"demo/echo:80\"").unwrap(),
+            id
+        );
         assert_eq!(id.sni(), "outbound_.80_._.echo.demo.svc.clusterset.local");
-        assert_eq!(id.envoy_cluster(), "outbound|80||echo.demo.svc.clusterset.local");
-        for wrong in
-            ["demo/echo", "demo/echo:", "demo/echo:0", "demo/echo:65536", "echo:80", "demo/echo:80:80"]
-        {
+        assert_eq!(
+            id.envoy_cluster(),
+            "outbound|80||echo.demo.svc.clusterset.local"
+        );
+        for wrong in [
+            "demo/echo",
+            "demo/echo:",
+            "demo/echo:0",
+            "demo/echo:65536",
+            "echo:80",
+            "demo/echo:80:80",
+        ] {
             assert!(wrong.parse::<ServicePortId>().is_err(), "{wrong}");
         }
     }

@@ -16,7 +16,10 @@ pub struct PortSet {
 impl PortSet {
     /// All ports.
     pub fn all() -> Self {
-        Self { by_default: true, exceptions: BTreeSet::new() }
+        Self {
+            by_default: true,
+            exceptions: BTreeSet::new(),
+        }
     }
 
     /// Whether the port is one of them.
@@ -29,8 +32,16 @@ impl PortSet {
     pub fn and(&self, other: &Self) -> Self {
         let by_default = self.by_default && other.by_default;
         let differs = |port: &&u16| (self.contains(**port) && other.contains(**port)) != by_default;
-        let exceptions = self.exceptions.union(&other.exceptions).filter(differs).copied().collect();
-        Self { by_default, exceptions }
+        let exceptions = self
+            .exceptions
+            .union(&other.exceptions)
+            .filter(differs)
+            .copied()
+            .collect();
+        Self {
+            by_default,
+            exceptions,
+        }
     }
 }
 
@@ -55,11 +66,23 @@ mod tests {
             by_default,
             exceptions: exceptions.iter().copied().collect(),
         };
-        let sets = [set(true, &[]), set(true, &[1, 2]), set(false, &[]), set(false, &[2, 3])];
-        for (one, other) in sets.iter().flat_map(|one| sets.iter().map(move |other| (one, other))) {
+        let sets = [
+            set(true, &[]),
+            set(true, &[1, 2]),
+            set(false, &[]),
+            set(false, &[2, 3]),
+        ];
+        for (one, other) in sets
+            .iter()
+            .flat_map(|one| sets.iter().map(move |other| (one, other)))
+        {
             for port in 1..5 {
                 let expected = one.contains(port) && other.contains(port);
-                assert_eq!(one.and(other).contains(port), expected, "{port}: {one:?} and {other:?}");
+                assert_eq!(
+                    one.and(other).contains(port),
+                    expected,
+                    "{port}: {one:?} and {other:?}"
+                );
             }
         }
     }

@@ -41,7 +41,8 @@ pub struct EgressListener {
 impl EgressListener {
     /// A port without addresses whose targets have one priority.
     pub fn new(app: AppProtocol, targets: Vec<Target>) -> Self {
-        let groups = Vec::from_iter((!targets.is_empty()).then_some(TargetGroup { targets })).into();
+        let groups =
+            Vec::from_iter((!targets.is_empty()).then_some(TargetGroup { targets })).into();
         Self {
             vip: Vec::new(),
             listen_port: None,
@@ -88,7 +89,12 @@ pub struct Target {
 impl Target {
     /// A target with weight 1.
     pub fn new(address: SocketAddr, cluster: ClusterId, via: Via) -> Self {
-        Self { address, weight: 1, cluster, via }
+        Self {
+            address,
+            weight: 1,
+            cluster,
+            via,
+        }
     }
 }
 
@@ -110,10 +116,20 @@ pub enum Via {
 
 impl Via {
     /// mTLS to a sidecar with one of these identities; plaintext if there are none.
-    pub fn sidecar(port: u16, host: impl fmt::Display, ids: impl IntoIterator<Item = SpiffeId>) -> Self {
+    pub fn sidecar(
+        port: u16,
+        host: impl fmt::Display,
+        ids: impl IntoIterator<Item = SpiffeId>,
+    ) -> Self {
         let ids: BTreeSet<_> = ids.into_iter().collect();
-        let Some(trust_domain) = ids.first().map(|id| id.trust_domain().clone()) else { return Self::Plain };
-        Self::Mtls { sni: crate::sni(port, "", host), trust_domain, expect: ExpectedPeer::OneOf(ids) }
+        let Some(trust_domain) = ids.first().map(|id| id.trust_domain().clone()) else {
+            return Self::Plain;
+        };
+        Self::Mtls {
+            sni: crate::sni(port, "", host),
+            trust_domain,
+            expect: ExpectedPeer::OneOf(ids),
+        }
     }
 
     /// The cluster that the server name asks a gateway to forward to.
@@ -128,8 +144,14 @@ impl Via {
     pub fn reaches_workload(&self) -> bool {
         match self {
             Self::Plain => false,
-            Self::Mtls { expect: ExpectedPeer::OneOf(ids), .. } => !ids.iter().all(SpiffeId::is_gateway),
-            Self::Mtls { expect: ExpectedPeer::AnyOfNamespace(_), .. } => true,
+            Self::Mtls {
+                expect: ExpectedPeer::OneOf(ids),
+                ..
+            } => !ids.iter().all(SpiffeId::is_gateway),
+            Self::Mtls {
+                expect: ExpectedPeer::AnyOfNamespace(_),
+                ..
+            } => true,
         }
     }
 }
@@ -161,8 +183,9 @@ mod tests {
     #[test]
     fn expected_peer_checks_trust_domain_and_identity() {
         let domain: TrustDomain = "east.lab".parse().unwrap();
-        let one_of =
-            ExpectedPeer::OneOf(BTreeSet::from(["spiffe://east.lab/ns/demo/sa/echo".parse().unwrap()]));
+        let one_of = ExpectedPeer::OneOf(BTreeSet::from(["spiffe://east.lab/ns/demo/sa/echo"
+            .parse()
+            .unwrap()]));
         let any = ExpectedPeer::AnyOfNamespace("demo".parse().unwrap());
         // SPIFFE id, accepted by the list, accepted by the namespace.
         let cases = [
@@ -174,7 +197,11 @@ mod tests {
         ];
         for (id, exact, namespace) in cases {
             let id = id.parse().unwrap();
-            assert_eq!((one_of.accepts(&domain, &id), any.accepts(&domain, &id)), (exact, namespace), "{id}");
+            assert_eq!(
+                (one_of.accepts(&domain, &id), any.accepts(&domain, &id)),
+                (exact, namespace),
+                "{id}"
+            );
         }
     }
 }

@@ -50,7 +50,12 @@ pub enum Denial {
 impl Trust {
     /// A cluster that trusts no CA yet.
     pub fn new(cluster: ClusterId, trust_domain: TrustDomain) -> Self {
-        Self { cluster, trust_domain, bundles: BTreeMap::new(), cluster_domains: BTreeMap::new() }
+        Self {
+            cluster,
+            trust_domain,
+            bundles: BTreeMap::new(),
+            cluster_domains: BTreeMap::new(),
+        }
     }
 
     /// Checks revocations, the scope of the export and the mTLS mode.
@@ -59,11 +64,17 @@ impl Trust {
     /// With the first check that fails.
     pub fn admit(
         &self,
-        Admission { client, serial, scope, requires_mtls }: Admission<'_>,
+        Admission {
+            client,
+            serial,
+            scope,
+            requires_mtls,
+        }: Admission<'_>,
     ) -> Result<(), Denial> {
         // The local east-west gateway connects for clients that sent plaintext to it.
-        let is_plaintext =
-            client.is_none_or(|client| client.is_gateway() && *client.trust_domain() == self.trust_domain);
+        let is_plaintext = client.is_none_or(|client| {
+            client.is_gateway() && *client.trust_domain() == self.trust_domain
+        });
         if is_plaintext && requires_mtls {
             return Err(Denial::MtlsRequired);
         }
@@ -71,7 +82,9 @@ impl Trust {
         let domain = client.trust_domain();
         let is_revoked = self.revocations(domain).any(|revoked| match revoked {
             Revoked::Identity(id) => id == client,
-            Revoked::Certificate(revoked) => serial.is_some_and(|serial| serial == revoked.to_string()),
+            Revoked::Certificate(revoked) => {
+                serial.is_some_and(|serial| serial == revoked.to_string())
+            }
         });
         if is_revoked {
             return Err(Denial::Revoked);
@@ -79,8 +92,10 @@ impl Trust {
         if *domain == self.trust_domain {
             return Ok(());
         }
-        let cluster =
-            self.cluster_domains.get(domain).ok_or_else(|| Denial::UnknownDomain(domain.clone()))?;
+        let cluster = self
+            .cluster_domains
+            .get(domain)
+            .ok_or_else(|| Denial::UnknownDomain(domain.clone()))?;
         match scope {
             Some(scope) if scope.includes(&self.cluster, cluster) => Ok(()),
             _ => Err(Denial::NotExported(cluster.clone())),
@@ -89,14 +104,19 @@ impl Trust {
 
     /// The trust domains of the clusters in the scope of a local export, including the local one.
     pub fn domains_in(&self, scope: &ExportScope) -> impl Iterator<Item = &TrustDomain> {
-        let included =
-            self.cluster_domains.iter().filter(|(_, cluster)| scope.includes(&self.cluster, cluster));
+        let included = self
+            .cluster_domains
+            .iter()
+            .filter(|(_, cluster)| scope.includes(&self.cluster, cluster));
         included.map(|(domain, _)| domain)
     }
 
     /// The revoked identities and certificates of a trust domain.
     pub fn revocations(&self, domain: &TrustDomain) -> impl Iterator<Item = &Revoked> {
-        self.bundles.get(domain).into_iter().flat_map(|bundle| &bundle.revoked)
+        self.bundles
+            .get(domain)
+            .into_iter()
+            .flat_map(|bundle| &bundle.revoked)
     }
 }
 
@@ -110,13 +130,25 @@ mod tests {
     fn revocation_applies_only_in_its_trust_domain() {
         let mut trust = Trust::new(parse("east"), parse("east.lab"));
         let revoked = [Revoked::Certificate(parse("1f"))].into();
-        trust.bundles.insert(parse("west.lab"), Bundle { revoked, ..bundle("west.lab", 1, &[1]) });
-        trust.cluster_domains.insert(parse("west.lab"), parse("west"));
+        trust.bundles.insert(
+            parse("west.lab"),
+            Bundle {
+                revoked,
+                ..bundle("west.lab", 1, &[1])
+            },
+        );
+        trust
+            .cluster_domains
+            .insert(parse("west.lab"), parse("west"));
         for (domain, serial, expected) in [
             ("west.lab", "1f", Err(Denial::Revoked)),
             ("west.lab", "2f", Ok(())),
             ("east.lab", "1f", Ok(())),
-            ("partner.lab", "2f", Err(Denial::UnknownDomain(parse("partner.lab")))),
+            (
+                "partner.lab",
+                "2f",
+                Err(Denial::UnknownDomain(parse("partner.lab"))),
+            ),
         ] {
             let client = parse(&format!("spiffe://{domain}/ns/shop/sa/cart"));
             let admission = Admission {

@@ -27,7 +27,10 @@ impl WorkloadInfo {
     /// Reads the labels of a pod, with Istio's precedence.
     pub fn new(name: &str, namespace: &str, labels: &BTreeMap<String, String>) -> Self {
         let first = |keys: &[&str], default: &str| {
-            keys.iter().find_map(|key| labels.get(*key)).map_or(default, String::as_str).to_owned()
+            keys.iter()
+                .find_map(|key| labels.get(*key))
+                .map_or(default, String::as_str)
+                .to_owned()
         };
         Self {
             name: name.to_owned(),
@@ -35,11 +38,19 @@ impl WorkloadInfo {
             app: first(&["app"], ""),
             version: first(&["version"], ""),
             canonical_service: first(
-                &["service.istio.io/canonical-name", "app.kubernetes.io/name", "app"],
+                &[
+                    "service.istio.io/canonical-name",
+                    "app.kubernetes.io/name",
+                    "app",
+                ],
                 name,
             ),
             canonical_revision: first(
-                &["service.istio.io/canonical-revision", "app.kubernetes.io/version", "version"],
+                &[
+                    "service.istio.io/canonical-revision",
+                    "app.kubernetes.io/version",
+                    "version",
+                ],
                 "latest",
             ),
         }
@@ -48,11 +59,35 @@ impl WorkloadInfo {
     /// All values and the cluster, each followed by `:`. Proxies learn this text from the certificate of their peer, so the format is the
     /// same in all releases. It has only letters, digits and `._-:`.
     pub fn description(&self, cluster: &ClusterId) -> String {
-        let Self { name, namespace, app, version, canonical_service, canonical_revision } = self;
-        let values = [name, namespace, app, version, canonical_service, canonical_revision];
+        let Self {
+            name,
+            namespace,
+            app,
+            version,
+            canonical_service,
+            canonical_revision,
+        } = self;
+        let values = [
+            name,
+            namespace,
+            app,
+            version,
+            canonical_service,
+            canonical_revision,
+        ];
         let mut text = String::new();
-        for value in values.map(String::as_str).into_iter().chain([cluster.as_str()]) {
-            text.extend(value.chars().filter(|c| is_name_character(*c)).take(MAX_WORKLOAD_NAME).chain([':']));
+        for value in values
+            .map(String::as_str)
+            .into_iter()
+            .chain([cluster.as_str()])
+        {
+            text.extend(
+                value
+                    .chars()
+                    .filter(|c| is_name_character(*c))
+                    .take(MAX_WORKLOAD_NAME)
+                    .chain([':']),
+            );
         }
         text
     }
@@ -67,7 +102,11 @@ impl WorkloadInfo {
         if let Some(namespace) = id.and_then(SpiffeId::namespace) {
             namespace.clone_into(&mut workload.namespace);
         }
-        (workload, id.and_then(|id| clusters.get(id.trust_domain()).cloned()).or(cluster))
+        (
+            workload,
+            id.and_then(|id| clusters.get(id.trust_domain()).cloned())
+                .or(cluster),
+        )
     }
 
     fn parse(description: &str) -> Option<(Self, Option<ClusterId>)> {
@@ -75,12 +114,29 @@ impl WorkloadInfo {
             (value.len() <= MAX_WORKLOAD_NAME && value.chars().all(is_name_character))
                 .then(|| value.to_owned())
         };
-        let values: Vec<String> =
-            description.strip_suffix(':')?.splitn(7, ':').map(valid).collect::<Option<_>>()?;
-        let [name, namespace, app, version, canonical_service, canonical_revision, cluster] =
-            values.try_into().ok()?;
+        let values: Vec<String> = description
+            .strip_suffix(':')?
+            .splitn(7, ':')
+            .map(valid)
+            .collect::<Option<_>>()?;
+        let [
+            name,
+            namespace,
+            app,
+            version,
+            canonical_service,
+            canonical_revision,
+            cluster,
+        ] = values.try_into().ok()?;
         Some((
-            Self { name, namespace, app, version, canonical_service, canonical_revision },
+            Self {
+                name,
+                namespace,
+                app,
+                version,
+                canonical_service,
+                canonical_revision,
+            },
             cluster.parse().ok(),
         ))
     }
@@ -94,13 +150,21 @@ mod tests {
     fn identity_overrides_the_description() {
         use federation_model::testing::parse;
 
-        let (id, clusters) =
-            (parse("spiffe://west.lab/ns/demo/sa/a"), [(parse("west.lab"), parse("west"))].into());
-        for (description, name) in
-            [("web:bank:::web:v1:east:", "web"), ("w\"b:demo:::::west:", ""), ("web:", "")]
-        {
-            let (workload, cluster) = WorkloadInfo::identify(Some(description), Some(&id), &clusters);
-            assert_eq!((&*workload.name, &*workload.namespace, cluster), (name, "demo", Some(parse("west"))));
+        let (id, clusters) = (
+            parse("spiffe://west.lab/ns/demo/sa/a"),
+            [(parse("west.lab"), parse("west"))].into(),
+        );
+        for (description, name) in [
+            ("web:bank:::web:v1:east:", "web"),
+            ("w\"b:demo:::::west:", ""),
+            ("web:", ""),
+        ] {
+            let (workload, cluster) =
+                WorkloadInfo::identify(Some(description), Some(&id), &clusters);
+            assert_eq!(
+                (&*workload.name, &*workload.namespace, cluster),
+                (name, "demo", Some(parse("west")))
+            );
         }
     }
 
@@ -108,7 +172,10 @@ mod tests {
     fn description_follows_the_precedence_of_labels() {
         let cases: [(&[(&str, &str)], &str); 4] = [
             (&[], "web-v2:shop:::web-v2:latest:east:"),
-            (&[("app", "web"), ("version", "v2")], "web-v2:shop:web:v2:web:v2:east:"),
+            (
+                &[("app", "web"), ("version", "v2")],
+                "web-v2:shop:web:v2:web:v2:east:",
+            ),
             (
                 &[
                     ("app", "a"),
@@ -117,10 +184,16 @@ mod tests {
                 ],
                 "web-v2:shop:a::b:3:east:",
             ),
-            (&[("app", "/ns/a:\"b\"")], "web-v2:shop:nsab::nsab:latest:east:"),
+            (
+                &[("app", "/ns/a:\"b\"")],
+                "web-v2:shop:nsab::nsab:latest:east:",
+            ),
         ];
         for (labels, expected) in cases {
-            let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+            let labels = labels
+                .iter()
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+                .collect();
             let info = WorkloadInfo::new("web-v2", "shop", &labels);
             assert_eq!(info.description(&"east".parse().unwrap()), expected);
         }

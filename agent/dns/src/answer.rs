@@ -37,7 +37,10 @@ impl Answer {
             return Self::NoData;
         }
         additionals.truncate(MAX_ADDITIONALS);
-        Self::Records { answers, additionals }
+        Self::Records {
+            answers,
+            additionals,
+        }
     }
 }
 
@@ -45,7 +48,9 @@ impl Answer {
 /// `name`, because some resolvers check it against spoofing.
 pub fn look_up(table: Option<&DnsTable>, name: &Name, kind: RecordType) -> Option<Answer> {
     let parsed = name::parse(name)?;
-    let Some(table) = table else { return Some(Answer::NotLoaded) };
+    let Some(table) = table else {
+        return Some(Answer::NotLoaded);
+    };
     Some(match parsed {
         ZoneName::Apex if kind == RecordType::SOA => {
             Answer::records(vec![record::soa(record::TTL_SECONDS)], Vec::new())
@@ -56,15 +61,28 @@ pub fn look_up(table: Option<&DnsTable>, name: &Name, kind: RecordType) -> Optio
         }
         ZoneName::Version => Answer::NoData,
         ZoneName::Namespace(namespace) => no_data_if(name::has_namespace(table, &namespace)),
-        ZoneName::Service(id) => {
-            with_service(table, &id, |service| service_records(name, &id, service, kind))
-        }
-        ZoneName::PortProtocol(id, protocol) => with_service(table, &id, |service| {
-            no_data_if(service.ports.iter().any(|port| port.name.is_some() && port.protocol == protocol))
+        ZoneName::Service(id) => with_service(table, &id, |service| {
+            service_records(name, &id, service, kind)
         }),
-        ZoneName::Port { service: id, name: port, protocol } => with_service(table, &id, |service| {
+        ZoneName::PortProtocol(id, protocol) => with_service(table, &id, |service| {
+            no_data_if(
+                service
+                    .ports
+                    .iter()
+                    .any(|port| port.name.is_some() && port.protocol == protocol),
+            )
+        }),
+        ZoneName::Port {
+            service: id,
+            name: port,
+            protocol,
+        } => with_service(table, &id, |service| {
             let named = |found: &&DnsPort| {
-                found.protocol == protocol && found.name.as_ref().is_some_and(|name| name.as_str() == port)
+                found.protocol == protocol
+                    && found
+                        .name
+                        .as_ref()
+                        .is_some_and(|name| name.as_str() == port)
             };
             match service.ports.iter().find(named) {
                 Some(port) if kind == RecordType::SRV => {
@@ -79,9 +97,15 @@ pub fn look_up(table: Option<&DnsTable>, name: &Name, kind: RecordType) -> Optio
         ZoneName::Cluster(id, cluster) => with_service(table, &id, |service| {
             no_data_if(endpoints(service).any(|endpoint| endpoint.cluster.as_str() == cluster))
         }),
-        ZoneName::Endpoint { service: id, cluster, hostname } => with_service(table, &id, |service| {
+        ZoneName::Endpoint {
+            service: id,
+            cluster,
+            hostname,
+        } => with_service(table, &id, |service| {
             let mut found = endpoints(service)
-                .filter(|e| e.cluster.as_str() == cluster && e.hostname.eq_ignore_ascii_case(&hostname))
+                .filter(|e| {
+                    e.cluster.as_str() == cluster && e.hostname.eq_ignore_ascii_case(&hostname)
+                })
                 .peekable();
             if found.peek().is_none() {
                 return Answer::NxDomain;
@@ -92,12 +116,23 @@ pub fn look_up(table: Option<&DnsTable>, name: &Name, kind: RecordType) -> Optio
     })
 }
 
-fn with_service(table: &DnsTable, id: &ServiceId, answer: impl FnOnce(&DnsService) -> Answer) -> Answer {
-    table.services.get(id).map_or(Answer::NxDomain, |service| answer(service))
+fn with_service(
+    table: &DnsTable,
+    id: &ServiceId,
+    answer: impl FnOnce(&DnsService) -> Answer,
+) -> Answer {
+    table
+        .services
+        .get(id)
+        .map_or(Answer::NxDomain, |service| answer(service))
 }
 
 fn no_data_if(exists: bool) -> Answer {
-    if exists { Answer::NoData } else { Answer::NxDomain }
+    if exists {
+        Answer::NoData
+    } else {
+        Answer::NxDomain
+    }
 }
 
 fn endpoints(service: &DnsService) -> impl Iterator<Item = &DnsEndpoint> {
@@ -120,9 +155,12 @@ fn service_addresses(service: &DnsService) -> BTreeSet<IpAddr> {
 /// suite expects it, and CoreDNS does the same.
 fn service_records(name: &Name, id: &ServiceId, service: &DnsService, kind: RecordType) -> Answer {
     match kind {
-        RecordType::SRV => {
-            srv_records(name, id, service, &service.ports.iter().map(|port| port.port).collect())
-        }
+        RecordType::SRV => srv_records(
+            name,
+            id,
+            service,
+            &service.ports.iter().map(|port| port.port).collect(),
+        ),
         _ => address_records(name, service_addresses(service), kind),
     }
 }
@@ -135,17 +173,27 @@ fn srv_records(name: &Name, id: &ServiceId, service: &DnsService, ports: &BTreeS
         DnsKind::Vip(vips) => BTreeSet::from([(host, vips.clone())]),
         DnsKind::Headless(endpoints) => endpoints
             .iter()
-            .map(|e| (record::name(&format!("{}.{}.{host}", e.hostname, e.cluster)), vec![e.address]))
+            .map(|e| {
+                (
+                    record::name(&format!("{}.{}.{host}", e.hostname, e.cluster)),
+                    vec![e.address],
+                )
+            })
             // The root stands for a name that is too long.
             .filter(|(target, _)| !target.is_root())
             .collect(),
     };
     let names: BTreeSet<&Name> = targets.iter().map(|(target, _)| target).collect();
-    let srv =
-        |target: &Name| ports.iter().map(|port| record::srv(name, *port, target.clone())).collect::<Vec<_>>();
+    let srv = |target: &Name| {
+        ports
+            .iter()
+            .map(|port| record::srv(name, *port, target.clone()))
+            .collect::<Vec<_>>()
+    };
     let answers = names.into_iter().flat_map(srv).collect();
-    let additionals =
-        targets.iter().flat_map(|(target, all)| all.iter().map(|a| record::address(target, *a)));
+    let additionals = targets
+        .iter()
+        .flat_map(|(target, all)| all.iter().map(|a| record::address(target, *a)));
     Answer::records(answers, additionals.collect())
 }
 
@@ -157,7 +205,13 @@ fn address_records(name: &Name, all: impl IntoIterator<Item = IpAddr>, kind: Rec
         _ => false,
     };
     let unique: BTreeSet<IpAddr> = all.into_iter().filter(matches).collect();
-    Answer::records(unique.into_iter().map(|address| record::address(name, address)).collect(), Vec::new())
+    Answer::records(
+        unique
+            .into_iter()
+            .map(|address| record::address(name, address))
+            .collect(),
+        Vec::new(),
+    )
 }
 
 #[cfg(test)]

@@ -28,7 +28,8 @@ use tokio_util::codec::LengthDelimitedCodec;
 pub use self::hosts::HostTable;
 pub use self::metrics::{AuthoritativeMetrics, Outcome};
 pub use self::options::{
-    AuthoritativeError, AuthoritativeOptions, DEFAULT_RESPONSES_PER_SECOND, DEFAULT_TTL_SECONDS, is_in_zone,
+    AuthoritativeError, AuthoritativeOptions, DEFAULT_RESPONSES_PER_SECOND, DEFAULT_TTL_SECONDS,
+    is_in_zone,
 };
 use self::rate_limit::{RateLimiter, Verdict};
 use self::responder::Responder;
@@ -70,8 +71,18 @@ impl AuthoritativeServer {
             tcp.push(listener);
         }
         let metrics = AuthoritativeMetrics::register(registry);
-        let responder = Arc::new(Responder { zone: Zone::new(options), table, metrics });
-        Ok(Self { udp, tcp, addresses, responder, responses_per_second: options.responses_per_second })
+        let responder = Arc::new(Responder {
+            zone: Zone::new(options),
+            table,
+            metrics,
+        });
+        Ok(Self {
+            udp,
+            tcp,
+            addresses,
+            responder,
+            responses_per_second: options.responses_per_second,
+        })
     }
 
     /// The UDP and TCP addresses, in the order of the options.
@@ -95,7 +106,8 @@ impl AuthoritativeServer {
         let mut tasks = JoinSet::new();
         for socket in self.udp {
             let (running, responder) = (Arc::clone(&running), Arc::clone(&self.responder));
-            let (mut limiter, start) = (RateLimiter::new(self.responses_per_second), Instant::now());
+            let (mut limiter, start) =
+                (RateLimiter::new(self.responses_per_second), Instant::now());
             tasks.spawn_blocking(move || {
                 sockets::receive(&socket, &running, |client, query| {
                     let verdict = limiter.check(client.address, start.elapsed().as_secs());
@@ -124,7 +136,9 @@ impl AuthoritativeServer {
 
 /// Answers the queries of one connection. It has no rate limit, because the handshake proves the client's address.
 async fn serve_connection(stream: TcpStream, responder: Arc<Responder>) {
-    let mut stream = LengthDelimitedCodec::builder().length_field_length(2).new_framed(stream);
+    let mut stream = LengthDelimitedCodec::builder()
+        .length_field_length(2)
+        .new_framed(stream);
     loop {
         let exchange = async {
             let query = stream.next().await?.ok()?;

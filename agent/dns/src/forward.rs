@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use hickory_proto::op::{Query, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};
 use hickory_resolver::config::{
-    ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts, ServerOrderingStrategy,
+    ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
+    ServerOrderingStrategy,
 };
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
@@ -56,10 +57,11 @@ impl Forwarder {
     /// If the resolver rejects the configuration.
     pub fn new(upstream: &[SocketAddr], timeout: Duration) -> Result<Self, NetError> {
         let servers = upstream.iter().map(|server| {
-            let connections = [ConnectionConfig::udp(), ConnectionConfig::tcp()].map(|mut connection| {
-                connection.port = server.port();
-                connection
-            });
+            let connections =
+                [ConnectionConfig::udp(), ConnectionConfig::tcp()].map(|mut connection| {
+                    connection.port = server.port();
+                    connection
+                });
             // `true`: accept a negative answer without asking the next server.
             NameServerConfig::new(server.ip(), true, connections.into())
         });
@@ -75,8 +77,14 @@ impl Forwarder {
         options.num_concurrent_reqs = 1;
         options.try_tcp_on_error = true;
         let resolver = Resolver::builder_with_config(config, TokioRuntimeProvider::default());
-        let last = Cache::builder().max_capacity(CACHE_ENTRIES).time_to_live(MAX_STALE).build();
-        Ok(Self { resolver: resolver.with_options(options).build()?, last })
+        let last = Cache::builder()
+            .max_capacity(CACHE_ENTRIES)
+            .time_to_live(MAX_STALE)
+            .build();
+        Ok(Self {
+            resolver: resolver.with_options(options).build()?,
+            last,
+        })
     }
 
     /// Resolves a query. If no upstream server responds, the result is the last answer, or SERVFAIL if there is none.
@@ -92,12 +100,24 @@ impl Forwarder {
         match (code, last) {
             (ResponseCode::ServFail, Some(last)) => {
                 let retry_at = Some(Instant::now() + RETRY_DELAY);
-                self.last.insert(key, LastAnswer { retry_at, ..last.clone() });
+                self.last.insert(
+                    key,
+                    LastAnswer {
+                        retry_at,
+                        ..last.clone()
+                    },
+                );
                 return stale(&last, query);
             }
             (ResponseCode::NoError, _) if !sections.answers.is_empty() => {
                 let answers = sections.answers.as_slice().into();
-                self.last.insert(key, LastAnswer { answers, retry_at: None });
+                self.last.insert(
+                    key,
+                    LastAnswer {
+                        answers,
+                        retry_at: None,
+                    },
+                );
             }
             // The name exists no longer.
             (ResponseCode::NoError | ResponseCode::NXDomain, Some(_)) => self.last.invalidate(&key),
@@ -114,12 +134,25 @@ impl Forwarder {
                 let answers = restore_case(response.answers(), query.name());
                 let authorities = response.authorities().to_vec();
                 let additionals = response.additionals().to_vec();
-                (ResponseCode::NoError, Sections { answers, authorities, additionals })
+                (
+                    ResponseCode::NoError,
+                    Sections {
+                        answers,
+                        authorities,
+                        additionals,
+                    },
+                )
             }
             Err(NetError::Dns(DnsError::NoRecordsFound(negative))) => {
                 let soa = negative.soa.map(|soa| soa.into_record_of_rdata());
                 let authorities = soa.into_iter().collect();
-                (negative.response_code, Sections { authorities, ..Sections::default() })
+                (
+                    negative.response_code,
+                    Sections {
+                        authorities,
+                        ..Sections::default()
+                    },
+                )
             }
             Err(NetError::Dns(DnsError::ResponseCode(code))) => (code, Sections::default()),
             Err(error) => {
@@ -132,8 +165,16 @@ impl Forwarder {
 
 fn stale(last: &LastAnswer, query: &Query) -> (ResponseCode, Sections) {
     let mut answers = restore_case(&last.answers, query.name());
-    answers.iter_mut().for_each(|record| record.ttl = STALE_TTL_SECONDS);
-    (ResponseCode::NoError, Sections { answers, ..Sections::default() })
+    answers
+        .iter_mut()
+        .for_each(|record| record.ttl = STALE_TTL_SECONDS);
+    (
+        ResponseCode::NoError,
+        Sections {
+            answers,
+            ..Sections::default()
+        },
+    )
 }
 
 /// Replaces the name in the records by the queried one. A cached answer has the upper and lower case of an earlier

@@ -8,7 +8,10 @@ use prometheus_client::registry::Registry;
 
 /// The source of the answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, EncodeLabelValue)]
-#[allow(non_camel_case_types, reason = "the names are the label's values, which are lower case")]
+#[allow(
+    non_camel_case_types,
+    reason = "the names are the label's values, which are lower case"
+)]
 pub enum Zone {
     /// The DNS table.
     clusterset,
@@ -47,7 +50,10 @@ impl From<ResponseCode> for Rcode {
 
 /// Why a packet was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, EncodeLabelValue)]
-#[allow(non_camel_case_types, reason = "the names are the label's values, which are lower case")]
+#[allow(
+    non_camel_case_types,
+    reason = "the names are the label's values, which are lower case"
+)]
 pub enum Malformed {
     /// Shorter than a header. Ignored.
     short,
@@ -95,12 +101,19 @@ impl DnsMetrics {
 
     /// Counts the responses with this source and code.
     pub fn responses_counter(&self, zone: Zone, code: ResponseCode) -> Counter {
-        self.queries.get_or_create(&QueryLabels { rcode: code.into(), zone }).clone()
+        self.queries
+            .get_or_create(&QueryLabels {
+                rcode: code.into(),
+                zone,
+            })
+            .clone()
     }
 
     /// Counts a malformed packet.
     pub fn count_malformed(&self, reason: Malformed) {
-        self.malformed.get_or_create(&MalformedLabels { reason }).inc();
+        self.malformed
+            .get_or_create(&MalformedLabels { reason })
+            .inc();
     }
 
     /// The number of responses with this source and code.
@@ -110,6 +123,8 @@ impl DnsMetrics {
 
     /// The number of packets that were malformed for this reason.
     pub fn malformed_packets(&self, reason: Malformed) -> u64 {
-        self.malformed.get_or_create(&MalformedLabels { reason }).get()
+        self.malformed
+            .get_or_create(&MalformedLabels { reason })
+            .get()
     }
 }

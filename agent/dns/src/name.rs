@@ -51,7 +51,11 @@ pub enum ZoneName {
 /// Whether `name` is in `clusterset.local`, ignoring case (RFC 4343).
 pub fn in_zone(name: &Name) -> bool {
     let mut labels = name.iter().rev();
-    ZONE.iter().all(|zone| labels.next().is_some_and(|label| label.eq_ignore_ascii_case(zone)))
+    ZONE.iter().all(|zone| {
+        labels
+            .next()
+            .is_some_and(|label| label.eq_ignore_ascii_case(zone))
+    })
 }
 
 /// Parses a name; `None` if it belongs to another zone.
@@ -80,7 +84,10 @@ fn parse_labels(labels: &[&str]) -> Option<ZoneName> {
         ["svc"] => ZoneName::Services,
         ["svc", namespace] => ZoneName::Namespace(namespace.parse().ok()?),
         ["svc", namespace, name, ref rest @ ..] => {
-            let service = ServiceId { namespace: namespace.parse().ok()?, name: name.parse().ok()? };
+            let service = ServiceId {
+                namespace: namespace.parse().ok()?,
+                name: name.parse().ok()?,
+            };
             parse_service_labels(service, rest)?
         }
         _ => return None,
@@ -95,11 +102,17 @@ fn parse_service_labels(service: ServiceId, labels: &[&str]) -> Option<ZoneName>
         [cluster] => ZoneName::Cluster(service, cluster.to_owned()),
         [proto, port] if proto.starts_with('_') => {
             let name = port.strip_prefix('_')?.to_owned();
-            ZoneName::Port { service, name, protocol: protocol(proto)? }
+            ZoneName::Port {
+                service,
+                name,
+                protocol: protocol(proto)?,
+            }
         }
-        [cluster, hostname] => {
-            ZoneName::Endpoint { service, cluster: cluster.to_owned(), hostname: hostname.to_owned() }
-        }
+        [cluster, hostname] => ZoneName::Endpoint {
+            service,
+            cluster: cluster.to_owned(),
+            hostname: hostname.to_owned(),
+        },
         _ => return None,
     })
 }
@@ -116,7 +129,16 @@ fn protocol(label: &str) -> Option<Protocol> {
 /// Whether the table has a service in this namespace.
 pub fn has_namespace(table: &DnsTable, namespace: &Namespace) -> bool {
     // No service name sorts before "0", because labels start with a letter or digit.
-    let Ok(first) = "0".parse::<ServiceName>() else { return false };
-    let from = ServiceId { namespace: namespace.clone(), name: first };
-    table.services.range(from..).next().is_some_and(|(id, _)| id.namespace == *namespace)
+    let Ok(first) = "0".parse::<ServiceName>() else {
+        return false;
+    };
+    let from = ServiceId {
+        namespace: namespace.clone(),
+        name: first,
+    };
+    table
+        .services
+        .range(from..)
+        .next()
+        .is_some_and(|(id, _)| id.namespace == *namespace)
 }

@@ -31,7 +31,11 @@ pub struct PreparedResponses {
 impl PreparedResponses {
     /// No response yet.
     pub fn new(responder: Responder) -> Self {
-        Self { responder, table: None, responses: HashMap::new() }
+        Self {
+            responder,
+            table: None,
+            responses: HashMap::new(),
+        }
     }
 
     /// Handles one packet, like [`Responder::handle`].
@@ -53,9 +57,18 @@ impl PreparedResponses {
             if self.responses.len() >= MAX_RESPONSES {
                 self.responses.clear();
             }
-            let count = self.responder.metrics.responses_counter(Zone::clusterset, *code);
-            self.responses
-                .insert(query.into(), Prepared { response: response.as_slice().into(), addresses, count });
+            let count = self
+                .responder
+                .metrics
+                .responses_counter(Zone::clusterset, *code);
+            self.responses.insert(
+                query.into(),
+                Prepared {
+                    response: response.as_slice().into(),
+                    addresses,
+                    count,
+                },
+            );
         }
         action
     }
@@ -104,7 +117,11 @@ impl Addresses {
         // The end of the name, the type and the class of the question.
         start += 5;
         if count < 2 {
-            return Some(Self { start, size: 0, count });
+            return Some(Self {
+                start,
+                size: 0,
+                count,
+            });
         }
         let records = response.get(start..)?;
         let first = records.get(..RECORD_HEADER)?;
@@ -114,11 +131,8 @@ impl Addresses {
             _ => return None,
         };
         let all = records.chunks_exact(size).take(count);
-        (all.len() == count && all.clone().all(|record| record.starts_with(first))).then_some(Self {
-            start,
-            size,
-            count,
-        })
+        (all.len() == count && all.clone().all(|record| record.starts_with(first)))
+            .then_some(Self { start, size, count })
     }
 
     /// Clients that use only the first address share the load.
@@ -127,7 +141,9 @@ impl Addresses {
         if count > 1
             && let Some(records) = response.get_mut(start..start + size * count)
         {
-            let id = id.iter().fold(0, |number, byte| number << 8 | usize::from(*byte));
+            let id = id
+                .iter()
+                .fold(0, |number, byte| number << 8 | usize::from(*byte));
             records.rotate_left(id % count * size);
         }
     }

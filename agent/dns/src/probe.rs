@@ -16,14 +16,24 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn is_zone_forwarded(servers: &[IpAddr]) -> bool {
     let servers: Vec<SocketAddr> = servers.iter().map(|server| (*server, 53).into()).collect();
     let own = record::soa(record::TTL_SECONDS);
-    let Ok(resolver) = Forwarder::new(&servers, TIMEOUT) else { return false };
-    let (_, sections) = resolver.resolve(&Query::query(own.name.clone(), RecordType::SOA)).await;
-    sections.answers.iter().chain(&sections.authorities).any(|found| is_same_soa(found, &own))
+    let Ok(resolver) = Forwarder::new(&servers, TIMEOUT) else {
+        return false;
+    };
+    let (_, sections) = resolver
+        .resolve(&Query::query(own.name.clone(), RecordType::SOA))
+        .await;
+    sections
+        .answers
+        .iter()
+        .chain(&sections.authorities)
+        .any(|found| is_same_soa(found, &own))
 }
 
 fn is_same_soa(one: &Record, other: &Record) -> bool {
     match (&one.data, &other.data) {
-        (RData::SOA(one), RData::SOA(other)) => one.mname == other.mname && one.serial == other.serial,
+        (RData::SOA(one), RData::SOA(other)) => {
+            one.mname == other.mname && one.serial == other.serial
+        }
         _ => false,
     }
 }
@@ -41,7 +51,9 @@ mod tests {
     #[test]
     fn name_servers_are_read_from_resolv_conf() {
         let text = "search a.b\nnameserver 10.96.0.10\n # nameserver 1.1.1.1\nnameserver fd00::10 \noptions ndots:5\n";
-        let expected: Vec<IpAddr> = ["10.96.0.10", "fd00::10"].map(|text| text.parse().unwrap()).into();
+        let expected: Vec<IpAddr> = ["10.96.0.10", "fd00::10"]
+            .map(|text| text.parse().unwrap())
+            .into();
         assert_eq!(name_servers(text), expected);
     }
 }

@@ -46,7 +46,11 @@ pub fn address(owner: &Name, address: IpAddr) -> Record {
 
 /// An SRV record. All targets of a service have the same priority and weight.
 pub fn srv(owner: &Name, port: u16, target: Name) -> Record {
-    Record::from_rdata(owner.clone(), TTL_SECONDS, RData::SRV(SRV::new(0, 1, port, target)))
+    Record::from_rdata(
+        owner.clone(),
+        TTL_SECONDS,
+        RData::SRV(SRV::new(0, 1, port, target)),
+    )
 }
 
 /// The TXT record with the version of the DNS schema.

@@ -35,7 +35,11 @@ pub struct DnsOptions {
 impl DnsOptions {
     /// Options with an upstream timeout of two seconds.
     pub fn new(listen: SocketAddr, upstream: Vec<SocketAddr>) -> Self {
-        Self { listen, upstream, upstream_timeout: Duration::from_secs(2) }
+        Self {
+            listen,
+            upstream,
+            upstream_timeout: Duration::from_secs(2),
+        }
     }
 }
 
@@ -95,12 +99,28 @@ impl DnsServer {
         };
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
         let bound = sockets::bind(options.listen, cores).await;
-        let (udp, tcp) = bound.map_err(|source| DnsError::Bind { address: options.listen, source })?;
+        let (udp, tcp) = bound.map_err(|source| DnsError::Bind {
+            address: options.listen,
+            source,
+        })?;
         let address = tcp.local_addr().map_err(DnsError::Socket)?;
         let metrics = DnsMetrics::register(registry);
-        let responder = Responder { table, metrics, forwards: forwarder.is_some() };
-        let shared = Shared { responder, forwarder, forwards: ConnectionLimit::new(MAX_FORWARDS) };
-        Ok(Self { udp, tcp, address, shared: Arc::new(shared) })
+        let responder = Responder {
+            table,
+            metrics,
+            forwards: forwarder.is_some(),
+        };
+        let shared = Shared {
+            responder,
+            forwarder,
+            forwards: ConnectionLimit::new(MAX_FORWARDS),
+        };
+        Ok(Self {
+            udp,
+            tcp,
+            address,
+            shared: Arc::new(shared),
+        })
     }
 
     /// The UDP and TCP address.
@@ -137,14 +157,18 @@ impl Shared {
             resolved = forwarder.resolve(question.query()) => Some(resolved),
             () = slot.evicted() => None,
         };
-        let Some((code, sections)) = resolved else { return self.overloaded(question) };
+        let Some((code, sections)) = resolved else {
+            return self.overloaded(question);
+        };
         self.responder.metrics.count_response(Zone::forwarded, code);
         question.response(code, sections, Zone::forwarded)
     }
 
     /// The response to a question that cannot be forwarded.
     pub(super) fn overloaded(&self, question: Question) -> Vec<u8> {
-        self.responder.metrics.count_response(Zone::forwarded, ResponseCode::ServFail);
+        self.responder
+            .metrics
+            .count_response(Zone::forwarded, ResponseCode::ServFail);
         question.response(ResponseCode::ServFail, Sections::default(), Zone::forwarded)
     }
 }

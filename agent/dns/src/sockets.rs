@@ -26,14 +26,21 @@ pub(crate) type DnsSocket = DatagramSocket<UdpSocket>;
 
 /// Binds a socket. If it `is_shared` with others of this process, the kernel distributes the clients.
 fn bind_udp(address: SocketAddr, is_shared: bool) -> io::Result<DnsSocket> {
-    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
+    let socket = Socket::new(
+        Domain::for_address(address),
+        Type::DGRAM,
+        Some(Protocol::UDP),
+    )?;
     socket.set_reuse_port(is_shared)?;
     socket.bind(&address.into())?;
     DatagramSocket::new(socket.into())
 }
 
 /// Binds `count` UDP sockets and a TCP listener. Another process could share the address with the sockets, but not with the listener.
-pub(crate) async fn bind(listen: SocketAddr, count: usize) -> io::Result<(Vec<DnsSocket>, TcpListener)> {
+pub(crate) async fn bind(
+    listen: SocketAddr,
+    count: usize,
+) -> io::Result<(Vec<DnsSocket>, TcpListener)> {
     let mut attempts = if listen.port() == 0 { PORT_ATTEMPTS } else { 1 };
     loop {
         let first = bind_udp(listen, count > 1)?;
@@ -41,7 +48,12 @@ pub(crate) async fn bind(listen: SocketAddr, count: usize) -> io::Result<(Vec<Dn
         match TcpListener::bind(address).await {
             Ok(tcp) => {
                 let others = (1..count).map(|_| bind_udp(address, true));
-                return Ok((iter::once(Ok(first)).chain(others).collect::<io::Result<_>>()?, tcp));
+                return Ok((
+                    iter::once(Ok(first))
+                        .chain(others)
+                        .collect::<io::Result<_>>()?,
+                    tcp,
+                ));
             }
             Err(error) if attempts <= 1 => return Err(error),
             Err(_) => attempts -= 1,
@@ -61,7 +73,10 @@ pub(crate) fn receive(
             Ok(queries) => queries,
             // An ICMP error: the client of an earlier response is gone. The socket still works.
             Err(error)
-                if matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::WouldBlock) =>
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::ConnectionRefused | io::ErrorKind::WouldBlock
+                ) =>
             {
                 continue;
             }
@@ -104,7 +119,9 @@ pub(crate) async fn accept<F: Future<Output = ()> + Send + 'static>(
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, client)) => {
-                let Some(slot) = slots.admit(owner(client.ip())) else { continue };
+                let Some(slot) = slots.admit(owner(client.ip())) else {
+                    continue;
+                };
                 let serving = serve(stream, client.ip(), slot.activity().clone());
                 connections.spawn(async move {
                     tokio::select! {

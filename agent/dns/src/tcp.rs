@@ -31,7 +31,9 @@ pub(super) async fn serve(listener: &TcpListener, shared: &Arc<Shared>) {
 
 /// Answers the queries of one connection. A query that is forwarded does not delay later ones.
 async fn serve_connection(stream: TcpStream, client: IpAddr, shared: &Shared, activity: &Activity) {
-    let codec = LengthDelimitedCodec::builder().length_field_length(2).new_codec();
+    let codec = LengthDelimitedCodec::builder()
+        .length_field_length(2)
+        .new_codec();
     let mut stream = Framed::new(stream, codec);
     let (mut forwarded, mut is_open) = (FuturesUnordered::new(), true);
     while is_open || !forwarded.is_empty() {
@@ -54,7 +56,10 @@ async fn serve_connection(stream: TcpStream, client: IpAddr, shared: &Shared, ac
             }
             () = sleep(IDLE_TIMEOUT) => return,
         };
-        if !matches!(timeout(IDLE_TIMEOUT, stream.send(Bytes::from(reply))).await, Ok(Ok(()))) {
+        if !matches!(
+            timeout(IDLE_TIMEOUT, stream.send(Bytes::from(reply))).await,
+            Ok(Ok(()))
+        ) {
             return;
         }
     }

@@ -23,7 +23,8 @@ pub(super) async fn run(sockets: Vec<DnsSocket>, shared: &Arc<Shared>) -> io::Re
     let (forward, mut forwarded) = mpsc::channel::<Forwarded>(MAX_FORWARDS);
     let (mut threads, mut waiting) = (JoinSet::new(), JoinSet::new());
     for socket in sockets {
-        let (running, shared, forward) = (Arc::clone(&running), Arc::clone(shared), forward.clone());
+        let (running, shared, forward) =
+            (Arc::clone(&running), Arc::clone(shared), forward.clone());
         threads.spawn_blocking(move || serve(&Arc::new(socket), &running, &shared, &forward));
     }
     loop {
@@ -45,13 +46,17 @@ fn serve(
     forward: &mpsc::Sender<Forwarded>,
 ) -> io::Result<()> {
     let mut responses = PreparedResponses::new(shared.responder.clone());
-    receive(socket, running, |client, query| match responses.handle(query) {
-        Action::Drop => {}
-        Action::Reply(response) | Action::Answer(response, _) => send(socket, client, &response),
-        Action::Forward(question) => {
-            if let Err(full) = forward.try_send((Arc::clone(socket), client, *question)) {
-                let (_, client, question) = full.into_inner();
-                send(socket, client, &shared.overloaded(question));
+    receive(socket, running, |client, query| {
+        match responses.handle(query) {
+            Action::Drop => {}
+            Action::Reply(response) | Action::Answer(response, _) => {
+                send(socket, client, &response)
+            }
+            Action::Forward(question) => {
+                if let Err(full) = forward.try_send((Arc::clone(socket), client, *question)) {
+                    let (_, client, question) = full.into_inner();
+                    send(socket, client, &shared.overloaded(question));
+                }
             }
         }
     })

@@ -1,6 +1,8 @@
 //! Turns a query packet into a response packet. Questions about other zones are left to the forwarder.
 
-use hickory_proto::op::{Edns, Header, Message, MessageType, Metadata, OpCode, Query, ResponseCode};
+use hickory_proto::op::{
+    Edns, Header, Message, MessageType, Metadata, OpCode, Query, ResponseCode,
+};
 use hickory_proto::rr::{DNSClass, Record, RecordType};
 use hickory_proto::serialize::binary::{BinDecodable, BinDecoder, BinEncodable, BinEncoder};
 
@@ -98,7 +100,9 @@ impl Responder {
             Err(InvalidPacket { reason, response }) => {
                 match reason {
                     Some(reason) => self.metrics.count_malformed(reason),
-                    None => self.metrics.count_response(Zone::forwarded, ResponseCode::NotImp),
+                    None => self
+                        .metrics
+                        .count_response(Zone::forwarded, ResponseCode::NotImp),
                 }
                 response.map_or(Action::Drop, Action::Reply)
             }
@@ -122,16 +126,37 @@ impl Responder {
             }
             return refuse(question, ResponseCode::Refused);
         };
-        let negative = |ttl| Sections { authorities: vec![record::soa(ttl)], ..Sections::default() };
+        let negative = |ttl| Sections {
+            authorities: vec![record::soa(ttl)],
+            ..Sections::default()
+        };
         let (code, sections) = match answer {
-            Answer::Records { mut answers, additionals } => {
+            Answer::Records {
+                mut answers,
+                additionals,
+            } => {
                 rotate(&mut answers, question.request.id);
-                (ResponseCode::NoError, Sections { answers, authorities: Vec::new(), additionals })
+                (
+                    ResponseCode::NoError,
+                    Sections {
+                        answers,
+                        authorities: Vec::new(),
+                        additionals,
+                    },
+                )
             }
             Answer::NoData => (ResponseCode::NoError, negative(record::TTL_SECONDS)),
-            Answer::NxDomain => (ResponseCode::NXDomain, negative(record::NXDOMAIN_TTL_SECONDS)),
+            Answer::NxDomain => (
+                ResponseCode::NXDomain,
+                negative(record::NXDOMAIN_TTL_SECONDS),
+            ),
             Answer::NotLoaded => {
-                return reply(question, ResponseCode::ServFail, Sections::default(), Zone::clusterset);
+                return reply(
+                    question,
+                    ResponseCode::ServFail,
+                    Sections::default(),
+                    Zone::clusterset,
+                );
             }
         };
         self.metrics.count_response(Zone::clusterset, code);
@@ -141,13 +166,23 @@ impl Responder {
 
 impl Question {
     pub(crate) fn decode(packet: &[u8], transport: Transport) -> Result<Self, InvalidPacket> {
-        let ignore = |reason| InvalidPacket { reason: Some(reason), response: None };
-        let header = Header::read(&mut BinDecoder::new(packet)).map_err(|_| ignore(Malformed::short))?;
-        let Header { metadata: request, counts } = header;
+        let ignore = |reason| InvalidPacket {
+            reason: Some(reason),
+            response: None,
+        };
+        let header =
+            Header::read(&mut BinDecoder::new(packet)).map_err(|_| ignore(Malformed::short))?;
+        let Header {
+            metadata: request,
+            counts,
+        } = header;
         if request.message_type == MessageType::Response {
             return Err(ignore(Malformed::response));
         }
-        let reject = |reason, code| InvalidPacket { reason, response: Some(error_response(&request, code)) };
+        let reject = |reason, code| InvalidPacket {
+            reason,
+            response: Some(error_response(&request, code)),
+        };
         if request.op_code != OpCode::Query {
             return Err(reject(None, ResponseCode::NotImp));
         }
@@ -161,8 +196,17 @@ impl Question {
             return Err(malformed(Malformed::counts));
         }
         let message = Message::from_vec(packet).map_err(|_| malformed(Malformed::undecodable))?;
-        let query = message.queries.into_iter().next().ok_or_else(|| malformed(Malformed::counts))?;
-        Ok(Self { request, query, edns: message.edns, transport })
+        let query = message
+            .queries
+            .into_iter()
+            .next()
+            .ok_or_else(|| malformed(Malformed::counts))?;
+        Ok(Self {
+            request,
+            query,
+            edns: message.edns,
+            transport,
+        })
     }
 
     /// The response code for a later EDNS version, another class than IN, or a zone transfer.
@@ -212,7 +256,8 @@ impl Question {
             edns.set_dnssec_ok(flags.echoes_dnssec_ok && asked.flags().dnssec_ok);
             edns
         });
-        encode_within(message, limit).unwrap_or_else(|| error_response(&self.request, ResponseCode::ServFail))
+        encode_within(message, limit)
+            .unwrap_or_else(|| error_response(&self.request, ResponseCode::ServFail))
     }
 }
 
@@ -253,7 +298,8 @@ fn encode(message: &Message, limit: u16) -> Option<(Vec<u8>, bool)> {
     encoder.set_max_size(limit);
     message.emit(&mut encoder).ok()?;
     // TC is bit 1 of the third byte (RFC 1035, section 4.1.1).
-    let truncated = !message.metadata.truncation && bytes.get(2).is_some_and(|flags| flags & 0b10 != 0);
+    let truncated =
+        !message.metadata.truncation && bytes.get(2).is_some_and(|flags| flags & 0b10 != 0);
     Some((bytes, truncated))
 }
 

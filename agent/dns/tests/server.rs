@@ -1,6 +1,10 @@
 //! The DNS server over real sockets, with a real upstream server and malformed packets.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a test fails by panicking"
+)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -29,7 +33,11 @@ const ENDPOINTS: u8 = 200;
 fn table() -> DnsTable {
     let echo = DnsService {
         kind: DnsKind::Vip(vec!["240.240.0.1".parse().unwrap()]),
-        ports: vec![DnsPort { name: Some("http".parse().unwrap()), protocol: Protocol::Tcp, port: 80 }],
+        ports: vec![DnsPort {
+            name: Some("http".parse().unwrap()),
+            protocol: Protocol::Tcp,
+            port: 80,
+        }],
     };
     let endpoint = |n: u8| DnsEndpoint {
         cluster: "west".parse().unwrap(),
@@ -39,7 +47,11 @@ fn table() -> DnsTable {
     let many: BTreeSet<DnsEndpoint> = (0..ENDPOINTS).map(endpoint).collect();
     let db = DnsService {
         kind: DnsKind::Headless(many),
-        ports: vec![DnsPort { name: Some("pg".parse().unwrap()), protocol: Protocol::Tcp, port: 5432 }],
+        ports: vec![DnsPort {
+            name: Some("pg".parse().unwrap()),
+            protocol: Protocol::Tcp,
+            port: 5432,
+        }],
     };
     DnsTable {
         services: BTreeMap::from([
@@ -59,10 +71,17 @@ struct RunningServer {
 
 async fn start(options: DnsOptions) -> RunningServer {
     let table = SharedTable::not_loaded();
-    let server = DnsServer::bind(&options, table.clone(), &mut Registry::default()).await.unwrap();
+    let server = DnsServer::bind(&options, table.clone(), &mut Registry::default())
+        .await
+        .unwrap();
     let (address, metrics) = (server.local_addr(), server.metrics());
     let task = tokio::spawn(server.run(std::future::pending()));
-    RunningServer { address, metrics, table, _task: task }
+    RunningServer {
+        address,
+        metrics,
+        table,
+        _task: task,
+    }
 }
 
 async fn start_with_table() -> RunningServer {
@@ -83,7 +102,10 @@ async fn send_udp_packet(server: SocketAddr, packet: &[u8]) -> Vec<u8> {
     socket.connect(server).await.unwrap();
     socket.send(packet).await.unwrap();
     let mut buffer = vec![0; 65_535];
-    let size = tokio::time::timeout(DEADLINE, socket.recv(&mut buffer)).await.expect("a response").unwrap();
+    let size = tokio::time::timeout(DEADLINE, socket.recv(&mut buffer))
+        .await
+        .expect("a response")
+        .unwrap();
     buffer.truncate(size);
     buffer
 }
@@ -94,7 +116,10 @@ async fn query_udp(server: SocketAddr, message: &Message) -> Message {
 
 async fn query_tcp(stream: &mut TcpStream, message: &Message) -> Message {
     let bytes = message.to_vec().unwrap();
-    stream.write_u16(u16::try_from(bytes.len()).unwrap()).await.unwrap();
+    stream
+        .write_u16(u16::try_from(bytes.len()).unwrap())
+        .await
+        .unwrap();
     stream.write_all(&bytes).await.unwrap();
     let mut answer = vec![0; usize::from(stream.read_u16().await.unwrap())];
     stream.read_exact(&mut answer).await.unwrap();
@@ -102,7 +127,11 @@ async fn query_tcp(stream: &mut TcpStream, message: &Message) -> Message {
 }
 
 fn addresses(message: &Message) -> Vec<String> {
-    message.answers.iter().map(|record| record.data.to_string()).collect()
+    message
+        .answers
+        .iter()
+        .map(|record| record.data.to_string())
+        .collect()
 }
 
 #[tokio::test]
@@ -110,21 +139,40 @@ async fn server_answers_over_udp_and_tcp() {
     let server = start_with_table().await;
     let query = question("EcHo.demo.svc.clusterset.local.", RecordType::A);
     let mut stream = TcpStream::connect(server.address).await.unwrap();
-    for answer in [query_udp(server.address, &query).await, query_tcp(&mut stream, &query).await] {
+    for answer in [
+        query_udp(server.address, &query).await,
+        query_tcp(&mut stream, &query).await,
+    ] {
         assert_eq!(answer.metadata.id, 4711);
         assert_eq!(answer.metadata.response_code, ResponseCode::NoError);
         assert!(answer.metadata.authoritative && answer.metadata.recursion_desired);
         assert_eq!(addresses(&answer), ["240.240.0.1"]);
         assert_eq!(answer.answers[0].ttl, 5);
-        assert!(answer.answers[0].name.eq_case(query.queries[0].name()), "the case of the query is repeated");
+        assert!(
+            answer.answers[0].name.eq_case(query.queries[0].name()),
+            "the case of the query is repeated"
+        );
         assert!(answer.edns.is_none());
     }
     // One connection serves several queries.
-    let missing =
-        query_tcp(&mut stream, &question("missing.demo.svc.clusterset.local.", RecordType::A)).await;
+    let missing = query_tcp(
+        &mut stream,
+        &question("missing.demo.svc.clusterset.local.", RecordType::A),
+    )
+    .await;
     assert_eq!(missing.metadata.response_code, ResponseCode::NXDomain);
-    assert_eq!(server.metrics.responses(Zone::clusterset, ResponseCode::NoError), 2);
-    assert_eq!(server.metrics.responses(Zone::clusterset, ResponseCode::NXDomain), 1);
+    assert_eq!(
+        server
+            .metrics
+            .responses(Zone::clusterset, ResponseCode::NoError),
+        2
+    );
+    assert_eq!(
+        server
+            .metrics
+            .responses(Zone::clusterset, ResponseCode::NXDomain),
+        1
+    );
 }
 
 #[tokio::test]
@@ -132,14 +180,30 @@ async fn negative_answers_limit_caching_by_soa() {
     let server = start_with_table().await;
     // NXDOMAIN is not cached, because the service can be exported at any moment.
     for (name, kind, code, ttl) in [
-        ("echo.demo.svc.clusterset.local.", RecordType::AAAA, ResponseCode::NoError, 5),
-        ("none.demo.svc.clusterset.local.", RecordType::A, ResponseCode::NXDomain, 0),
+        (
+            "echo.demo.svc.clusterset.local.",
+            RecordType::AAAA,
+            ResponseCode::NoError,
+            5,
+        ),
+        (
+            "none.demo.svc.clusterset.local.",
+            RecordType::A,
+            ResponseCode::NXDomain,
+            0,
+        ),
     ] {
         let answer = query_udp(server.address, &question(name, kind)).await;
         assert_eq!(answer.metadata.response_code, code, "{name}");
         assert!(answer.answers.is_empty());
-        let RData::SOA(soa) = &answer.authorities[0].data else { panic!("{:?}", answer.authorities) };
-        assert_eq!((soa.minimum, answer.authorities[0].ttl), (ttl, ttl), "{name}");
+        let RData::SOA(soa) = &answer.authorities[0].data else {
+            panic!("{:?}", answer.authorities)
+        };
+        assert_eq!(
+            (soa.minimum, answer.authorities[0].ttl),
+            (ttl, ttl),
+            "{name}"
+        );
     }
 }
 
@@ -149,9 +213,15 @@ async fn server_answers_servfail_until_the_table_is_loaded() {
     let query = question("echo.demo.svc.clusterset.local.", RecordType::A);
     let before = query_udp(server.address, &query).await;
     assert_eq!(before.metadata.response_code, ResponseCode::ServFail);
-    assert!(before.authorities.is_empty(), "the failure is not cacheable");
+    assert!(
+        before.authorities.is_empty(),
+        "the failure is not cacheable"
+    );
     server.table.set(table());
-    assert_eq!(addresses(&query_udp(server.address, &query).await), ["240.240.0.1"]);
+    assert_eq!(
+        addresses(&query_udp(server.address, &query).await),
+        ["240.240.0.1"]
+    );
 }
 
 #[tokio::test]
@@ -160,26 +230,53 @@ async fn large_answers_are_truncated_over_udp_and_complete_over_tcp() {
     let mut query = question("db.data.svc.clusterset.local.", RecordType::A);
 
     let packet = send_udp_packet(server.address, &query.to_vec().unwrap()).await;
-    assert!(packet.len() <= 512, "{} bytes to a client without EDNS", packet.len());
+    assert!(
+        packet.len() <= 512,
+        "{} bytes to a client without EDNS",
+        packet.len()
+    );
     let answer = Message::from_vec(&packet).unwrap();
     assert!(answer.metadata.truncation && answer.edns.is_none());
-    assert!(answer.answers.len() > 20, "musl uses the partial answer: {}", answer.answers.len());
+    assert!(
+        answer.answers.len() > 20,
+        "musl uses the partial answer: {}",
+        answer.answers.len()
+    );
 
     let mut edns = Edns::new();
     edns.set_max_payload(4_096);
     query.set_edns(edns);
     let packet = send_udp_packet(server.address, &query.to_vec().unwrap()).await;
-    assert!(packet.len() <= 1_232, "{} bytes to a client with EDNS", packet.len());
+    assert!(
+        packet.len() <= 1_232,
+        "{} bytes to a client with EDNS",
+        packet.len()
+    );
     let answer = Message::from_vec(&packet).unwrap();
     assert!(answer.metadata.truncation);
-    assert_eq!(answer.edns.expect("a response to OPT contains OPT").max_payload(), 1_232);
+    assert_eq!(
+        answer
+            .edns
+            .expect("a response to OPT contains OPT")
+            .max_payload(),
+        1_232
+    );
 
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     let answer = query_tcp(&mut stream, &query).await;
     assert!(!answer.metadata.truncation);
-    assert_eq!(addresses(&answer).into_iter().collect::<BTreeSet<_>>().len(), usize::from(ENDPOINTS));
-    let srv =
-        query_tcp(&mut stream, &question("_pg._tcp.db.data.svc.clusterset.local.", RecordType::SRV)).await;
+    assert_eq!(
+        addresses(&answer)
+            .into_iter()
+            .collect::<BTreeSet<_>>()
+            .len(),
+        usize::from(ENDPOINTS)
+    );
+    let srv = query_tcp(
+        &mut stream,
+        &question("_pg._tcp.db.data.svc.clusterset.local.", RecordType::SRV),
+    )
+    .await;
     assert_eq!(srv.answers.len(), usize::from(ENDPOINTS));
 }
 
@@ -195,15 +292,24 @@ async fn unsupported_queries_get_an_error_code() {
     let mut two = question("echo.demo.svc.clusterset.local.", RecordType::A);
     two.add_query(two.queries[0].clone());
     let cases = [
-        (question("example.org.", RecordType::A), ResponseCode::Refused),
-        (question("clusterset.local.", RecordType::AXFR), ResponseCode::Refused),
+        (
+            question("example.org.", RecordType::A),
+            ResponseCode::Refused,
+        ),
+        (
+            question("clusterset.local.", RecordType::AXFR),
+            ResponseCode::Refused,
+        ),
         (version, ResponseCode::BADVERS),
         (opcode, ResponseCode::NotImp),
         (two, ResponseCode::FormErr),
     ];
     for (query, code) in cases {
         // Compared by number, because BADVERS and BADSIG are both 16 (RFC 6895, section 2.3).
-        let answer = query_udp(server.address, &query).await.metadata.response_code;
+        let answer = query_udp(server.address, &query)
+            .await
+            .metadata
+            .response_code;
         assert_eq!(u16::from(answer), u16::from(code), "{query}");
     }
 }
@@ -215,23 +321,56 @@ async fn other_zones_are_forwarded_upstream() {
     let found = query_udp(server.address, &question("WWW.example.org.", RecordType::A)).await;
     assert_eq!(addresses(&found), ["192.0.2.7"]);
     assert!(found.metadata.recursion_available && !found.metadata.authoritative);
-    assert!(found.answers[0].name.eq_case(&Name::from_ascii("WWW.example.org.").unwrap()));
-    let alias = query_udp(server.address, &question("alias.example.org.", RecordType::A)).await;
+    assert!(
+        found.answers[0]
+            .name
+            .eq_case(&Name::from_ascii("WWW.example.org.").unwrap())
+    );
+    let alias = query_udp(
+        server.address,
+        &question("alias.example.org.", RecordType::A),
+    )
+    .await;
     assert_eq!(addresses(&alias), ["www.example.org.", "192.0.2.7"]);
-    let none = query_udp(server.address, &question("none.example.org.", RecordType::A)).await;
+    let none = query_udp(
+        server.address,
+        &question("none.example.org.", RecordType::A),
+    )
+    .await;
     assert_eq!(none.metadata.response_code, ResponseCode::NXDomain);
     assert_eq!(
         none.authorities[0].record_type(),
         RecordType::SOA,
         "the SOA record makes the answer cacheable"
     );
-    let nodata = query_udp(server.address, &question("www.example.org.", RecordType::MX)).await;
-    assert_eq!((nodata.metadata.response_code, nodata.answers.len()), (ResponseCode::NoError, 0));
+    let nodata = query_udp(
+        server.address,
+        &question("www.example.org.", RecordType::MX),
+    )
+    .await;
+    assert_eq!(
+        (nodata.metadata.response_code, nodata.answers.len()),
+        (ResponseCode::NoError, 0)
+    );
     // Names of our own zone are never forwarded, even before the table is loaded.
-    let own = query_udp(server.address, &question("echo.demo.svc.clusterset.local.", RecordType::A)).await;
+    let own = query_udp(
+        server.address,
+        &question("echo.demo.svc.clusterset.local.", RecordType::A),
+    )
+    .await;
     assert_eq!(own.metadata.response_code, ResponseCode::ServFail);
-    assert_eq!(server.metrics.responses(Zone::forwarded, ResponseCode::NoError), 3);
-    assert_eq!(server.metrics.responses(Zone::forwarded, ResponseCode::NXDomain), 1);
+    assert_eq!(
+        server
+            .metrics
+            .responses(Zone::forwarded, ResponseCode::NoError),
+        3
+    );
+    assert_eq!(
+        server
+            .metrics
+            .responses(Zone::forwarded, ResponseCode::NXDomain),
+        1
+    );
 }
 
 #[tokio::test]
@@ -259,11 +398,17 @@ async fn last_answer_is_used_while_upstream_fails() {
     let server = start(options).await;
     // The record expires at once.
     let query = question("short.example.org.", RecordType::A);
-    assert_eq!(addresses(&query_udp(server.address, &query).await), ["192.0.2.8"]);
+    assert_eq!(
+        addresses(&query_udp(server.address, &query).await),
+        ["192.0.2.8"]
+    );
     drop(upstream);
     for _ in 0..2 {
         let stale = query_udp(server.address, &query).await;
-        assert_eq!((addresses(&stale), stale.answers[0].ttl), (vec!["192.0.2.8".to_owned()], 30));
+        assert_eq!(
+            (addresses(&stale), stale.answers[0].ttl),
+            (vec!["192.0.2.8".to_owned()], 30)
+        );
     }
     let other = query_udp(server.address, &question("www.example.org.", RecordType::A)).await;
     assert_eq!(other.metadata.response_code, ResponseCode::ServFail);
@@ -272,7 +417,11 @@ async fn last_answer_is_used_while_upstream_fails() {
 #[tokio::test]
 async fn slow_upstream_does_not_delay_other_queries_of_a_connection() {
     let unresponsive = UdpSocket::bind(ANY).await.unwrap();
-    let server = start(DnsOptions::new(ANY, vec![unresponsive.local_addr().unwrap()])).await;
+    let server = start(DnsOptions::new(
+        ANY,
+        vec![unresponsive.local_addr().unwrap()],
+    ))
+    .await;
     server.table.set(table());
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     let mut both = Vec::new();
@@ -301,38 +450,63 @@ async fn silent_connections_make_room_for_a_query() {
         query_tcp(silent.last_mut().unwrap(), &query).await;
     }
     let mut stream = TcpStream::connect(server.address).await.unwrap();
-    assert_eq!(addresses(&query_tcp(&mut stream, &query).await), ["240.240.0.1"]);
+    assert_eq!(
+        addresses(&query_tcp(&mut stream, &query).await),
+        ["240.240.0.1"]
+    );
     assert_eq!(silent[0].read(&mut [0]).await.unwrap(), 0);
-    assert_eq!(addresses(&query_tcp(&mut silent[1], &query).await), ["240.240.0.1"]);
+    assert_eq!(
+        addresses(&query_tcp(&mut silent[1], &query).await),
+        ["240.240.0.1"]
+    );
 }
 
 #[tokio::test]
 async fn bind_error_names_the_address_in_use() {
     let server = start_with_table().await;
     let options = DnsOptions::new(server.address, Vec::new());
-    let error =
-        DnsServer::bind(&options, SharedTable::not_loaded(), &mut Registry::default()).await.unwrap_err();
-    assert!(matches!(error, DnsError::Bind { address, .. } if address == server.address), "{error}");
+    let error = DnsServer::bind(
+        &options,
+        SharedTable::not_loaded(),
+        &mut Registry::default(),
+    )
+    .await
+    .unwrap_err();
+    assert!(
+        matches!(error, DnsError::Bind { address, .. } if address == server.address),
+        "{error}"
+    );
 }
 
 #[tokio::test]
 async fn malformed_packets_are_counted_and_do_not_block_clients() {
     let server = start_with_table().await;
-    let good = question("echo.demo.svc.clusterset.local.", RecordType::A).to_vec().unwrap();
+    let good = question("echo.demo.svc.clusterset.local.", RecordType::A)
+        .to_vec()
+        .unwrap();
     let mut response = good.clone();
     response[2] |= 0x80;
     let mut counts = good.clone();
     counts[4..12].fill(0xff);
     let sender = UdpSocket::bind(ANY).await.unwrap();
-    for packet in [&good[..5], &response, &[], &counts, &good[..20], &[0x42; 4_096]] {
+    for packet in [
+        &good[..5],
+        &response,
+        &[],
+        &counts,
+        &good[..20],
+        &[0x42; 4_096],
+    ] {
         sender.send_to(packet, server.address).await.unwrap();
     }
     // The server reads the packets of one socket in order: after this response it has handled all earlier ones.
     let mut buffer = [0; 512];
     sender.send_to(&good, server.address).await.unwrap();
     loop {
-        let size =
-            tokio::time::timeout(DEADLINE, sender.recv(&mut buffer)).await.expect("a response").unwrap();
+        let size = tokio::time::timeout(DEADLINE, sender.recv(&mut buffer))
+            .await
+            .expect("a response")
+            .unwrap();
         if Message::from_vec(&buffer[..size]).is_ok_and(|answer| !answer.answers.is_empty()) {
             break;
         }
@@ -340,14 +514,20 @@ async fn malformed_packets_are_counted_and_do_not_block_clients() {
     let count = |reason| server.metrics.malformed_packets(reason);
     assert_eq!(count(Malformed::short), 2);
     assert_eq!(count(Malformed::response), 1);
-    assert_eq!((count(Malformed::counts), count(Malformed::undecodable)), (1, 1));
+    assert_eq!(
+        (count(Malformed::counts), count(Malformed::undecodable)),
+        (1, 1)
+    );
     // An idle connection, half a length prefix, or a length without data do not block other clients.
     for bytes in [&[][..], &[0x12], &[0xff, 0xff, 1, 2, 3]] {
         let mut idle = TcpStream::connect(server.address).await.unwrap();
         idle.write_all(bytes).await.unwrap();
         let mut stream = TcpStream::connect(server.address).await.unwrap();
-        let answer =
-            query_tcp(&mut stream, &question("echo.demo.svc.clusterset.local.", RecordType::A)).await;
+        let answer = query_tcp(
+            &mut stream,
+            &question("echo.demo.svc.clusterset.local.", RecordType::A),
+        )
+        .await;
         assert_eq!(addresses(&answer), ["240.240.0.1"]);
     }
 }
@@ -357,15 +537,25 @@ async fn malformed_packets_are_counted_and_do_not_block_clients() {
 fn changed_queries_are_handled() {
     use agent_dns::prepared::PreparedResponses;
     use agent_dns::wire::{Action, Responder};
-    let count: u32 = option_env!("ISTHMUS_FUZZ_INPUTS").map_or(20_000, |count| count.parse().unwrap());
+    let count: u32 =
+        option_env!("ISTHMUS_FUZZ_INPUTS").map_or(20_000, |count| count.parse().unwrap());
     let shared = SharedTable::not_loaded();
     shared.set(table());
-    let mut responses =
-        PreparedResponses::new(Responder { table: shared, metrics: Default::default(), forwards: true });
-    let mut query = question("_http._tcp.echo.demo.svc.clusterset.local.", RecordType::SRV);
+    let mut responses = PreparedResponses::new(Responder {
+        table: shared,
+        metrics: Default::default(),
+        forwards: true,
+    });
+    let mut query = question(
+        "_http._tcp.echo.demo.svc.clusterset.local.",
+        RecordType::SRV,
+    );
     query.set_edns(Edns::new());
-    let queries = [query, question("db.data.svc.clusterset.local.", RecordType::A)]
-        .map(|query| query.to_vec().unwrap());
+    let queries = [
+        query,
+        question("db.data.svc.clusterset.local.", RecordType::A),
+    ]
+    .map(|query| query.to_vec().unwrap());
     let (mut random, mut answered) = (StdRng::seed_from_u64(1), 0);
     for _ in 0..count {
         let mut packet = queries[random.random_range(0..queries.len())].clone();
@@ -428,7 +618,15 @@ async fn start_upstream() -> Upstream {
     let origin = name("example.org.");
     let mut zone: InMemoryZoneHandler =
         InMemoryZoneHandler::empty(origin.clone(), ZoneType::Primary, AxfrPolicy::Deny);
-    let soa = SOA::new(name("ns.example.org."), name("root.example.org."), 1, 60, 60, 60, 60);
+    let soa = SOA::new(
+        name("ns.example.org."),
+        name("root.example.org."),
+        1,
+        60,
+        60,
+        60,
+        60,
+    );
     let www = RData::A(A(Ipv4Addr::new(192, 0, 2, 7)));
     let alias = RData::CNAME(CNAME(name("www.example.org.")));
     let short = RData::A(A(Ipv4Addr::new(192, 0, 2, 8)));
@@ -446,7 +644,10 @@ async fn start_upstream() -> Upstream {
     let socket = UdpSocket::bind(ANY).await.unwrap();
     let address = socket.local_addr().unwrap();
     server.register_socket(socket);
-    Upstream { address, _server: server }
+    Upstream {
+        address,
+        _server: server,
+    }
 }
 
 #[tokio::test]
@@ -457,6 +658,10 @@ async fn answers_come_from_the_address_that_was_asked() {
     for asked in ["127.0.0.1", "127.0.0.2", "127.9.9.9"] {
         // A connected socket accepts datagrams of this address only.
         let address = SocketAddr::new(asked.parse().unwrap(), server.address.port());
-        assert_eq!(query_udp(address, &query).await.metadata.id, 4711, "{asked}");
+        assert_eq!(
+            query_udp(address, &query).await.metadata.id,
+            4711,
+            "{asked}"
+        );
     }
 }

@@ -14,7 +14,11 @@ fn crate_dir() -> PathBuf {
 fn files_in(dir: &Path) -> anyhow::Result<BTreeMap<String, Vec<u8>>> {
     let entries = fs::read_dir(dir)?.map(|entry| {
         let path = entry?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let name = path
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
         Ok((name, fs::read(path)?))
     });
     entries.collect()
@@ -23,10 +27,18 @@ fn files_in(dir: &Path) -> anyhow::Result<BTreeMap<String, Vec<u8>>> {
 fn generate(out: &Path) -> anyhow::Result<()> {
     let protos = crate_dir().join("proto");
     let mut compiler = Compiler::new([&protos])?;
-    compiler.include_imports(true).open_files(files_in(&protos)?.keys())?;
-    fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
+    compiler
+        .include_imports(true)
+        .open_files(files_in(&protos)?.keys())?;
+    fs::write(
+        out.join("descriptors.bin"),
+        compiler.encode_file_descriptor_set(),
+    )?;
     let mut prost = tonic_prost_build::Config::new();
-    prost.enable_type_names().type_name_domain(["."], "type.googleapis.com").include_file("packages.rs");
+    prost
+        .enable_type_names()
+        .type_name_domain(["."], "type.googleapis.com")
+        .include_file("packages.rs");
     tonic_prost_build::configure()
         .out_dir(out)
         // Maps must be sorted, because the agent compares encoded messages by hash.
@@ -49,9 +61,15 @@ fn checked_in_code_matches_the_protos() -> anyhow::Result<()> {
         }
     }
     let current = files_in(&checked_in)?;
-    assert!(current.keys().eq(fresh.keys()), "src/gen has missing or additional files: regenerate it");
+    assert!(
+        current.keys().eq(fresh.keys()),
+        "src/gen has missing or additional files: regenerate it"
+    );
     for (name, content) in &fresh {
-        assert!(current.get(name) == Some(content), "src/gen/{name} does not match its proto: regenerate it");
+        assert!(
+            current.get(name) == Some(content),
+            "src/gen/{name} does not match its proto: regenerate it"
+        );
     }
     Ok(())
 }

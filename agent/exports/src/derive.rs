@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use agent_objects::{LocalObjects, Slices};
 use federation_model::export::{MAX_METADATA, Protocol};
 use federation_model::{
-    ClusterId, Export, ExportKind, Generation, Recovery, ServiceId, ServicePort, TrustDomain, UnixMillis,
-    Zone,
+    ClusterId, Export, ExportKind, Generation, Recovery, ServiceId, ServicePort, TrustDomain,
+    UnixMillis, Zone,
 };
 use k8s_openapi::api::core::v1::ServiceSpec;
 
@@ -71,7 +71,13 @@ fn derive_export(
     facts: &ClusterFacts,
     last_options: Option<&ExportOptions>,
 ) -> Result<DerivedExport, InvalidExport> {
-    let ExportObjects { export: service_export, namespace_exists, service, slices, drained } = objects;
+    let ExportObjects {
+        export: service_export,
+        namespace_exists,
+        service,
+        slices,
+        drained,
+    } = objects;
     if !namespace_exists {
         let problem = format!("there is no Namespace {}", id.namespace);
         return Err(invalid_field("metadata.namespace", problem));
@@ -81,24 +87,42 @@ fn derive_export(
     let spec = service.spec.as_ref().unwrap_or(&default_spec);
     let kind = export_kind(spec)?;
     let ports = ports::ports(spec, kind)?;
-    if kind == ExportKind::ClusterSetIp && ports.iter().all(|port| port.protocol == Protocol::Sctp) {
+    if kind == ExportKind::ClusterSetIp && ports.iter().all(|port| port.protocol == Protocol::Sctp)
+    {
         let problem = "gateways do not forward SCTP, and the Service has no other port";
         return Err(invalid_field("spec.ports", problem));
     }
-    let (options, error) = match (annotations::parse(service_export, service, facts), last_options) {
+    let (options, error) = match (
+        annotations::parse(service_export, service, facts),
+        last_options,
+    ) {
         (Ok(options), _) => (options, None),
         (Err(error), Some(last)) => (last.clone(), Some(error)),
         (Err(error), None) => return Err(error),
     };
     check_metadata("spec.exportedLabels", &service_export.exported_labels)?;
-    check_metadata("spec.exportedAnnotations", &service_export.exported_annotations)?;
+    check_metadata(
+        "spec.exportedAnnotations",
+        &service_export.exported_annotations,
+    )?;
     let usable = usable(spec, kind);
     let parse = |protocol| {
-        endpoints::parse(slices.as_deref(), &ports, facts.zone.as_ref(), usable, drained, protocol)
+        endpoints::parse(
+            slices.as_deref(),
+            &ports,
+            facts.zone.as_ref(),
+            usable,
+            drained,
+            protocol,
+        )
     };
     let endpoints = parse(Protocol::Tcp)?;
     let has_udp = ports.iter().any(|port| port.protocol == Protocol::Udp);
-    let udp = if has_udp { parse(Protocol::Udp)? } else { ServiceEndpoints::default() };
+    let udp = if has_udp {
+        parse(Protocol::Udp)?
+    } else {
+        ServiceEndpoints::default()
+    };
     let mut export = Export {
         cluster: facts.cluster.clone(),
         service: id.clone(),
@@ -126,7 +150,11 @@ fn derive_export(
     };
     let capacity = annotations::capacity(service_export, service, &export);
     export.capacity = capacity.clone().unwrap_or_default();
-    let warning = warnings::warning(&export, &facts.trust_domain, [endpoints.unused, capacity.err()]);
+    let warning = warnings::warning(
+        &export,
+        &facts.trust_domain,
+        [endpoints.unused, capacity.err()],
+    );
     let mut export = LocalExport {
         backends: endpoints.backends,
         udp_backends: udp.backends,
@@ -136,8 +164,18 @@ fn derive_export(
         proxy_protocol: options.proxy_protocol,
         ..LocalExport::new(export)
     };
-    let pods = if facts.pod_vips { pod_exports::split(&mut export, drained) } else { Vec::new() };
-    Ok(DerivedExport { export, pods, options, error, warning })
+    let pods = if facts.pod_vips {
+        pod_exports::split(&mut export, drained)
+    } else {
+        Vec::new()
+    };
+    Ok(DerivedExport {
+        export,
+        pods,
+        options,
+        error,
+        warning,
+    })
 }
 
 /// The ports of a Service with a cluster IP.
@@ -153,7 +191,14 @@ pub fn service_backends(
     protocol: Protocol,
 ) -> Result<Vec<LocalEndpoint>, InvalidExport> {
     let usable = usable(spec, ExportKind::ClusterSetIp);
-    let endpoints = endpoints::parse(Some(slices), ports, None, usable, &DrainedZones::default(), protocol)?;
+    let endpoints = endpoints::parse(
+        Some(slices),
+        ports,
+        None,
+        usable,
+        &DrainedZones::default(),
+        protocol,
+    )?;
     Ok(endpoints.backends)
 }
 
@@ -176,9 +221,13 @@ fn export_kind(spec: &ServiceSpec) -> Result<ExportKind, InvalidExport> {
         }
     }
     let none = |address: Option<&String>| address.is_some_and(|a| a == "None");
-    let headless =
-        none(spec.cluster_ip.as_ref()) || none(spec.cluster_ips.as_deref().unwrap_or_default().first());
-    Ok(if headless { ExportKind::Headless } else { ExportKind::ClusterSetIp })
+    let headless = none(spec.cluster_ip.as_ref())
+        || none(spec.cluster_ips.as_deref().unwrap_or_default().first());
+    Ok(if headless {
+        ExportKind::Headless
+    } else {
+        ExportKind::ClusterSetIp
+    })
 }
 
 fn check_metadata(path: &str, map: &BTreeMap<String, String>) -> Result<(), InvalidExport> {
@@ -188,7 +237,10 @@ fn check_metadata(path: &str, map: &BTreeMap<String, String>) -> Result<(), Inva
             format!("{} entries, at most {MAX_METADATA} are allowed", map.len()),
         ));
     }
-    let bytes: usize = map.iter().map(|(key, value)| key.len().saturating_add(value.len())).sum();
+    let bytes: usize = map
+        .iter()
+        .map(|(key, value)| key.len().saturating_add(value.len()))
+        .sum();
     if bytes > MAX_METADATA_BYTES {
         return Err(invalid_field(
             path,
@@ -199,7 +251,10 @@ fn check_metadata(path: &str, map: &BTreeMap<String, String>) -> Result<(), Inva
 }
 
 fn invalid_field(path: impl Into<String>, problem: impl ToString) -> InvalidExport {
-    InvalidExport::Field { field: path.into(), problem: problem.to_string() }
+    InvalidExport::Field {
+        field: path.into(),
+        problem: problem.to_string(),
+    }
 }
 
 /// At most 64 characters of `text`, for messages.

@@ -12,7 +12,8 @@ use agent_ir::memo::MemoTable;
 use agent_ir::waypoint::ROUTABLE_LABEL;
 use agent_ir::{DataPlaneMode, Workload, Workloads};
 use federation_model::endpoint_list::{
-    EndpointClass, EndpointId, EndpointList, ListedEndpoint, MAX_ENDPOINT_LABELS, MAX_LISTED_ENDPOINTS,
+    EndpointClass, EndpointId, EndpointList, ListedEndpoint, MAX_ENDPOINT_LABELS,
+    MAX_LISTED_ENDPOINTS,
 };
 use federation_model::export::{MAX_LABEL_VALUE, MAX_NAMES, MAX_QUALIFIED_NAME};
 use federation_model::{Export, ExportKind, MtlsMode, ServiceId, SpiffeId, TrustDomain};
@@ -46,35 +47,63 @@ impl EndpointLister {
     /// Adds the lists and mTLS modes to the exports.
     pub fn apply(&mut self, view: &mut LocalView, domain: &TrustDomain, workloads: &Workloads) {
         let pod = |backend: &LocalEndpoint| workloads.at(backend.address.ip()).cloned();
-        let with_vip = view.exports.iter().filter(|(_, own)| own.export.kind == ExportKind::ClusterSetIp);
+        let with_vip = view
+            .exports
+            .iter()
+            .filter(|(_, own)| own.export.kind == ExportKind::ClusterSetIp);
         let inputs = with_vip.map(|(id, own)| {
             let traits = Traits {
                 gateways_keep_connections: self.gateways_keep_connections,
                 is_open_to_waypoints: self.open_to_waypoints.contains(id),
             };
-            (id.clone(), (Arc::clone(own), own.backends.iter().map(pod).collect(), traits))
+            (
+                id.clone(),
+                (
+                    Arc::clone(own),
+                    own.backends.iter().map(pod).collect(),
+                    traits,
+                ),
+            )
         });
-        let listed =
-            self.listed.update(inputs, |_, (own, pods, traits)| with_list(own, pods, domain, *traits));
-        view.exports.extend(listed.into_iter().map(|(id, own)| (id.clone(), Arc::clone(own))));
+        let listed = self.listed.update(inputs, |_, (own, pods, traits)| {
+            with_list(own, pods, domain, *traits)
+        });
+        view.exports.extend(
+            listed
+                .into_iter()
+                .map(|(id, own)| (id.clone(), Arc::clone(own))),
+        );
     }
 }
 
 /// Keeps the lists and mTLS modes that the cluster has `published`, while its pods are not known.
-pub fn keep_published<'a>(view: &mut LocalView, published: impl Fn(&ServiceId) -> Option<&'a Export>) {
-    for (id, own) in view.exports.iter_mut().filter(|(_, own)| own.export.kind == ExportKind::ClusterSetIp) {
+pub fn keep_published<'a>(
+    view: &mut LocalView,
+    published: impl Fn(&ServiceId) -> Option<&'a Export>,
+) {
+    for (id, own) in view
+        .exports
+        .iter_mut()
+        .filter(|(_, own)| own.export.kind == ExportKind::ClusterSetIp)
+    {
         let Some(last) = published(id) else { continue };
         let own = Arc::make_mut(own);
         let export = Arc::make_mut(&mut own.export);
         export.endpoint_list.clone_from(&last.endpoint_list);
         if own.is_mtls_automatic {
             export.mtls = last.mtls.clone();
-            let listed = |backend: &LocalEndpoint| last.endpoint_list.as_ref()?.endpoints().get(&backend.id);
-            let identity =
-                |backend: &LocalEndpoint| Some((backend.address, listed(backend)?.class.identity.clone()?));
+            let listed =
+                |backend: &LocalEndpoint| last.endpoint_list.as_ref()?.endpoints().get(&backend.id);
+            let identity = |backend: &LocalEndpoint| {
+                Some((backend.address, listed(backend)?.class.identity.clone()?))
+            };
             own.sidecars = own.backends.iter().filter_map(identity).collect();
             own.gateways_forward = last.mtls.is_end_to_end()
-                && own.backends.iter().filter_map(listed).all(|endpoint| endpoint.class.identity.is_some());
+                && own
+                    .backends
+                    .iter()
+                    .filter_map(listed)
+                    .all(|endpoint| endpoint.class.identity.is_some());
         }
     }
 }
@@ -82,15 +111,24 @@ pub fn keep_published<'a>(view: &mut LocalView, published: impl Fn(&ServiceId) -
 fn with_list(own: &LocalExport, pods: &Pods, domain: &TrustDomain, traits: Traits) -> LocalExport {
     let mut own = own.clone();
     let sidecars = own.backends.iter().zip(pods).filter_map(|(backend, pod)| {
-        Some((backend.address, pod.as_ref()?.mtls_identity(backend.address.port())?.clone()))
+        Some((
+            backend.address,
+            pod.as_ref()?.mtls_identity(backend.address.port())?.clone(),
+        ))
     });
     let sidecars: BTreeMap<SocketAddr, SpiffeId> = sidecars.collect();
-    let identities: BTreeSet<SpiffeId> =
-        sidecars.values().cloned().chain(SpiffeId::gateway(domain)).collect();
+    let identities: BTreeSet<SpiffeId> = sidecars
+        .values()
+        .cloned()
+        .chain(SpiffeId::gateway(domain))
+        .collect();
     if own.is_mtls_automatic && (2..=MAX_NAMES).contains(&identities.len()) {
         // Pods that are not ready count if there are no others.
         let is_serving = own.backends.iter().any(|backend| backend.ready);
-        let mut counted = own.backends.iter().filter(|backend| backend.ready == is_serving);
+        let mut counted = own
+            .backends
+            .iter()
+            .filter(|backend| backend.ready == is_serving);
         own.gateways_forward = counted.all(|backend| sidecars.contains_key(&backend.address));
         own.sidecars = sidecars;
         Arc::make_mut(&mut own.export).mtls = MtlsMode::EndToEnd { identities };
@@ -106,7 +144,10 @@ fn list(own: &LocalExport, pods: &Pods, traits: Traits) -> Option<EndpointList> 
     }
     let mut by_id: BTreeMap<EndpointId, Vec<(&LocalEndpoint, Option<&Workload>)>> = BTreeMap::new();
     for (backend, pod) in own.backends.iter().zip(pods) {
-        by_id.entry(backend.id).or_default().push((backend, pod.as_deref()));
+        by_id
+            .entry(backend.id)
+            .or_default()
+            .push((backend, pod.as_deref()));
     }
     if by_id.len() > MAX_LISTED_ENDPOINTS {
         return None;
@@ -114,24 +155,45 @@ fn list(own: &LocalExport, pods: &Pods, traits: Traits) -> Option<EndpointList> 
     let endpoints = by_id.into_iter().filter_map(|(id, ports)| {
         let (best, pod) = ports.iter().min_by_key(|(backend, _)| backend.state)?;
         let mut class = EndpointClass {
-            identity: ports.iter().find_map(|(backend, _)| own.sidecars.get(&backend.address)).cloned(),
+            identity: ports
+                .iter()
+                .find_map(|(backend, _)| own.sidecars.get(&backend.address))
+                .cloned(),
             labels: listed_labels(own, *pod),
             ports: ports.iter().map(|(backend, _)| backend.port).collect(),
         };
         class.set_keeps_connections(
             traits.gateways_keep_connections
-                && ports.iter().all(|(backend, pod)| has_http_proxy(own, backend, *pod)),
+                && ports
+                    .iter()
+                    .all(|(backend, pod)| has_http_proxy(own, backend, *pod)),
         );
-        let is_forwarded = ports.iter().all(|(backend, _)| own.sidecars.contains_key(&backend.address));
+        let is_forwarded = ports
+            .iter()
+            .all(|(backend, _)| own.sidecars.contains_key(&backend.address));
         if let Some(value) = routable_label(*pod, is_forwarded, traits)
             && class.labels.len() < MAX_ENDPOINT_LABELS
         {
             class.labels.insert(ROUTABLE_LABEL.to_owned(), value);
         }
-        let LocalEndpoint { state, zone, hostname, .. } = (*best).clone();
-        Some((id, ListedEndpoint { state, zone, hostname, class: class.into() }))
+        let LocalEndpoint {
+            state,
+            zone,
+            hostname,
+            ..
+        } = (*best).clone();
+        Some((
+            id,
+            ListedEndpoint {
+                state,
+                zone,
+                hostname,
+                class: class.into(),
+            },
+        ))
     });
-    Some(endpoints.collect::<EndpointList>()).filter(|list| list.estimated_bytes() <= MAX_LIST_BYTES)
+    Some(endpoints.collect::<EndpointList>())
+        .filter(|list| list.estimated_bytes() <= MAX_LIST_BYTES)
 }
 
 /// Whether a sidecar or a gateway terminates mTLS for a backend. A node proxy or an unknown proxy forwards each close of the application.
@@ -156,13 +218,23 @@ fn routable_label(pod: Option<&Workload>, is_forwarded: bool, traits: Traits) ->
 }
 
 fn listed_labels(own: &LocalExport, pod: Option<&Workload>) -> BTreeMap<String, String> {
-    let labels = pod.iter().flat_map(|pod| pod.labels.iter()).filter(|(key, value)| {
-        let is_valid = (1..=MAX_QUALIFIED_NAME).contains(&key.len()) && value.len() <= MAX_LABEL_VALUE;
-        is_valid
-            && *key != ROUTABLE_LABEL
-            && own.listed_labels.as_ref().is_none_or(|listed| listed.contains(*key))
-    });
-    labels.take(MAX_ENDPOINT_LABELS).map(|(key, value)| (key.clone(), value.clone())).collect()
+    let labels = pod
+        .iter()
+        .flat_map(|pod| pod.labels.iter())
+        .filter(|(key, value)| {
+            let is_valid =
+                (1..=MAX_QUALIFIED_NAME).contains(&key.len()) && value.len() <= MAX_LABEL_VALUE;
+            is_valid
+                && *key != ROUTABLE_LABEL
+                && own
+                    .listed_labels
+                    .as_ref()
+                    .is_none_or(|listed| listed.contains(*key))
+        });
+    labels
+        .take(MAX_ENDPOINT_LABELS)
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect()
 }
 
 #[cfg(test)]

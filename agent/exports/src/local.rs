@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use agent_data_plane::client_rules::ClientRules;
 use federation_model::endpoint_list::{EndpointId, EndpointState};
-use federation_model::{Export, ExportScope, FederationView, PortName, Revision, ServiceId, SpiffeId, Zone};
+use federation_model::{
+    Export, ExportScope, FederationView, PortName, Revision, ServiceId, SpiffeId, Zone,
+};
 
 /// The valid exports of this cluster, and why other ServiceExports are invalid. Entries are shared between successive
 /// views, so that a copy is cheap.
@@ -34,9 +36,19 @@ impl LocalView {
                 .collect(),
             _ => Vec::new(),
         };
-        let unknown = (!unknown.is_empty())
-            .then(|| format!("clusters in its scope have not joined: {}", unknown.join(", ")));
-        let warnings: Vec<String> = self.warnings.get(service).cloned().into_iter().chain(unknown).collect();
+        let unknown = (!unknown.is_empty()).then(|| {
+            format!(
+                "clusters in its scope have not joined: {}",
+                unknown.join(", ")
+            )
+        });
+        let warnings: Vec<String> = self
+            .warnings
+            .get(service)
+            .cloned()
+            .into_iter()
+            .chain(unknown)
+            .collect();
         (!warnings.is_empty()).then(|| warnings.join("; "))
     }
 }
@@ -113,7 +125,15 @@ impl LocalEndpoint {
     /// A ready backend of which only the address is known.
     pub fn new(port: NonZeroU16, address: SocketAddr) -> Self {
         let id = EndpointId::of(&address.ip().to_string());
-        Self { port, address, ready: true, zone: None, id, state: EndpointState::Ready, hostname: None }
+        Self {
+            port,
+            address,
+            ready: true,
+            zone: None,
+            id,
+            state: EndpointState::Ready,
+            hostname: None,
+        }
     }
 }
 

@@ -18,12 +18,23 @@ pub struct CapacityUse {
 
 impl CapacityUse {
     /// `None` unless an exporter declares a capacity.
-    pub(crate) fn new(service: &VisibleService<'_>, ranking: &Ranking, cluster: &ClusterId) -> Option<Self> {
-        let remote = ranking.exporters.iter().filter(|exporter| exporter.cluster != *cluster);
-        service.exports.iter().any(|export| export.capacity.is_some()).then(|| Self {
-            local: service.export_of(cluster).and_then(Export::total_capacity),
-            remote_share: remote.map(|exporter| exporter.share).sum(),
-            spills_over: ranking.spills_over(),
-        })
+    pub(crate) fn new(
+        service: &VisibleService<'_>,
+        ranking: &Ranking,
+        cluster: &ClusterId,
+    ) -> Option<Self> {
+        let remote = ranking
+            .exporters
+            .iter()
+            .filter(|exporter| exporter.cluster != *cluster);
+        service
+            .exports
+            .iter()
+            .any(|export| export.capacity.is_some())
+            .then(|| Self {
+                local: service.export_of(cluster).and_then(Export::total_capacity),
+                remote_share: remote.map(|exporter| exporter.share).sum(),
+                spills_over: ranking.spills_over(),
+            })
     }
 }

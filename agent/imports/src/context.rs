@@ -7,8 +7,8 @@ use std::sync::Arc;
 use federation_model::capacity::ClientLoads;
 use federation_model::failover::Caller;
 use federation_model::{
-    Cluster, ClusterId, FailoverInputs, FederationView, Lease, Revoked, SharedMap, SpiffeId, TrustDomain,
-    UnixMillis,
+    Cluster, ClusterId, FailoverInputs, FederationView, Lease, Revoked, SharedMap, SpiffeId,
+    TrustDomain, UnixMillis,
 };
 
 use super::{FailoverContext, PlanConfig};
@@ -37,7 +37,11 @@ pub(crate) struct PlanContext {
 }
 
 impl PlanContext {
-    pub(crate) fn new(view: &FederationView, config: &PlanConfig, failover: &FailoverContext) -> Self {
+    pub(crate) fn new(
+        view: &FederationView,
+        config: &PlanConfig,
+        failover: &FailoverContext,
+    ) -> Self {
         let revoked = view.bundles.values().flat_map(|bundle| &bundle.revoked);
         let revoked = revoked.filter_map(|revoked| match revoked {
             Revoked::Identity(id) => Some(id.clone()),
@@ -71,14 +75,20 @@ impl PlanContext {
     /// Whether changes in this cluster do not arrive at present.
     pub(crate) fn is_outdated(&self, cluster: &ClusterId) -> bool {
         self.is_disconnected
-            || self.clusters.get(cluster).is_none_or(|it| matches!(it.lease, Lease::Expired { .. }))
+            || self
+                .clusters
+                .get(cluster)
+                .is_none_or(|it| matches!(it.lease, Lease::Expired { .. }))
     }
 
     /// The clusters whose record, relays, addresses or link differs from `before`. Only services that they export need a new plan.
     /// `None` if every service does.
     pub(crate) fn changed_clusters(&self, before: &Self) -> Option<BTreeSet<ClusterId>> {
-        let place =
-            |it: &Self| it.clusters.get(&it.cluster).map(|own| (own.region.clone(), own.network.clone()));
+        let place = |it: &Self| {
+            it.clusters
+                .get(&it.cluster)
+                .map(|own| (own.region.clone(), own.network.clone()))
+        };
         let same = self.cluster == before.cluster
             && self.trust_domain == before.trust_domain
             && self.vip_view == before.vip_view
@@ -107,7 +117,9 @@ impl PlanContext {
                 || self.addresses.get(*id) != before.addresses.get(*id)
                 || self.inputs.links.get(id) != before.inputs.links.get(id)
         };
-        let all = [self, before].into_iter().flat_map(|it| it.clusters.keys().chain(it.inputs.links.keys()));
+        let all = [self, before]
+            .into_iter()
+            .flat_map(|it| it.clusters.keys().chain(it.inputs.links.keys()));
         Some(all.filter(changed).cloned().collect())
     }
 

@@ -13,9 +13,13 @@ use super::service::VisibleService;
 pub(crate) fn records(service: &VisibleService<'_>, context: &PlanContext) -> Option<DnsService> {
     let kind = match service.import.kind {
         ExportKind::ClusterSetIp => {
-            let (vips, has_affinity) =
-                (context.vip_view.addresses(service.vip()?), service.import.session_affinity.is_client_ip());
-            let addresses = service.access.addresses(context.address_mode, vips, has_affinity);
+            let (vips, has_affinity) = (
+                context.vip_view.addresses(service.vip()?),
+                service.import.session_affinity.is_client_ip(),
+            );
+            let addresses = service
+                .access
+                .addresses(context.address_mode, vips, has_affinity);
             DnsKind::Vip((!addresses.is_empty()).then_some(addresses)?)
         }
         ExportKind::Headless => DnsKind::Headless(endpoints(service, context)?),
@@ -25,7 +29,10 @@ pub(crate) fn records(service: &VisibleService<'_>, context: &PlanContext) -> Op
         protocol: merged.port.protocol,
         port: merged.port.port.get(),
     });
-    Some(DnsService { kind, ports: ports.collect() })
+    Some(DnsService {
+        kind,
+        ports: ports.collect(),
+    })
 }
 
 /// Ready endpoints of the exporters that this cluster may connect to, in IP families that it uses. Exporters whose service
@@ -34,22 +41,30 @@ fn endpoints(service: &VisibleService<'_>, context: &PlanContext) -> Option<BTre
     // `may_call` does not depend on the time.
     let caller = context.caller(UnixMillis(0));
     let usable = |export: &&Export| {
-        service.import.clusters.contains(&export.cluster) && caller.may_call(service.id, &export.cluster)
+        service.import.clusters.contains(&export.cluster)
+            && caller.may_call(service.id, &export.cluster)
     };
     let exports = service.exports.iter().map(AsRef::as_ref);
     let found: BTreeSet<DnsEndpoint> = exports
         .filter(usable)
-        .flat_map(|export| export.endpoints.iter().map(move |endpoint| (export, endpoint)))
+        .flat_map(|export| {
+            export
+                .endpoints
+                .iter()
+                .map(move |endpoint| (export, endpoint))
+        })
         .filter(|(_, endpoint)| endpoint.ready)
         .flat_map(|(export, endpoint)| {
-            addresses(service, export, endpoint, context).into_iter().map(|address| DnsEndpoint {
-                cluster: export.cluster.clone(),
-                hostname: endpoint
-                    .hostname
-                    .as_ref()
-                    .map_or_else(|| address_label(address), ToString::to_string),
-                address,
-            })
+            addresses(service, export, endpoint, context)
+                .into_iter()
+                .map(|address| DnsEndpoint {
+                    cluster: export.cluster.clone(),
+                    hostname: endpoint
+                        .hostname
+                        .as_ref()
+                        .map_or_else(|| address_label(address), ToString::to_string),
+                    address,
+                })
         })
         .collect();
     (!found.is_empty()).then_some(found)
@@ -62,13 +77,25 @@ fn addresses(
     endpoint: &Endpoint,
     context: &PlanContext,
 ) -> Vec<IpAddr> {
-    let network = |cluster| context.clusters.get(cluster).map(|cluster| &cluster.network);
+    let network = |cluster| {
+        context
+            .clusters
+            .get(cluster)
+            .map(|cluster| &cluster.network)
+    };
     match &endpoint.vip_service {
         Some(name) if network(&export.cluster) != network(&context.cluster) => {
-            let Some((vip, access)) = service.pod_vips.get(name) else { return Vec::new() };
+            let Some((vip, access)) = service.pod_vips.get(name) else {
+                return Vec::new();
+            };
             access.addresses(context.address_mode, context.vip_view.addresses(vip), false)
         }
-        _ => Vec::from_iter(context.vip_view.uses(endpoint.address).then_some(endpoint.address)),
+        _ => Vec::from_iter(
+            context
+                .vip_view
+                .uses(endpoint.address)
+                .then_some(endpoint.address),
+        ),
     }
 }
 
@@ -76,6 +103,9 @@ fn addresses(
 fn address_label(address: IpAddr) -> String {
     match address {
         IpAddr::V4(v4) => v4.to_string().replace('.', "-"),
-        IpAddr::V6(v6) => v6.segments().map(|segment| format!("{segment:x}")).join("-"),
+        IpAddr::V6(v6) => v6
+            .segments()
+            .map(|segment| format!("{segment:x}"))
+            .join("-"),
     }
 }

@@ -14,18 +14,40 @@ pub(crate) fn completed(own: &Cluster, local: &LocalView) -> BTreeMap<DrainScope
             DrainScope::Zone(zone) => addresses_in(zone, local),
             DrainScope::Cluster | DrainScope::Service(_) => BTreeSet::new(),
         };
-        (scope.clone(), CompletedDrain { closes: own.closing.contains(scope), endpoints })
+        (
+            scope.clone(),
+            CompletedDrain {
+                closes: own.closing.contains(scope),
+                endpoints,
+            },
+        )
     };
-    let scopes = [&DrainScope::Cluster].into_iter().chain(own.partial_traffic.keys());
-    scopes.filter(|scope| own.traffic_in(scope) == Traffic::NONE).map(drain).collect()
+    let scopes = [&DrainScope::Cluster]
+        .into_iter()
+        .chain(own.partial_traffic.keys());
+    scopes
+        .filter(|scope| own.traffic_in(scope) == Traffic::NONE)
+        .map(drain)
+        .collect()
 }
 
 /// The endpoints whose UDP flows continue, although a drain has made them not ready.
 pub(crate) fn withheld_endpoints(local: &LocalView) -> BTreeSet<IpAddr> {
-    local.exports.values().flat_map(|own| &own.withheld_udp_backends).copied().collect()
+    local
+        .exports
+        .values()
+        .flat_map(|own| &own.withheld_udp_backends)
+        .copied()
+        .collect()
 }
 
 fn addresses_in(zone: &Zone, local: &LocalView) -> BTreeSet<IpAddr> {
-    let backends = local.exports.values().flat_map(|own| own.backends.iter().chain(&own.udp_backends));
-    backends.filter(|it| it.zone.as_ref() == Some(zone)).map(|it| it.address.ip()).collect()
+    let backends = local
+        .exports
+        .values()
+        .flat_map(|own| own.backends.iter().chain(&own.udp_backends));
+    backends
+        .filter(|it| it.zone.as_ref() == Some(zone))
+        .map(|it| it.address.ip())
+        .collect()
 }

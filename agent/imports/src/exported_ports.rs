@@ -20,7 +20,9 @@ pub(crate) fn routes(
     protocol: Protocol,
     context: &PlanContext,
 ) -> Vec<(ServicePortId, ExportedPort)> {
-    let Some(own) = service.own else { return Vec::new() };
+    let Some(own) = service.own else {
+        return Vec::new();
+    };
     let export = &own.export;
     if export.kind != ExportKind::ClusterSetIp
         || !export.visible_to_other_clusters()
@@ -36,14 +38,26 @@ pub(crate) fn routes(
     let ports = export.ports.iter().filter(|port| port.protocol == protocol);
     ports
         .map(|port| {
-            let endpoints: BTreeSet<_> = targets::ready_backends(own, port).map(|it| it.address).collect();
-            let traits = Arc::new(if is_udp { TraitsByAddress::new() } else { traits(own, port) });
-            let id = ServicePortId { service: service.id.clone(), port: port.port };
+            let endpoints: BTreeSet<_> = targets::ready_backends(own, port)
+                .map(|it| it.address)
+                .collect();
+            let traits = Arc::new(if is_udp {
+                TraitsByAddress::new()
+            } else {
+                traits(own, port)
+            });
+            let id = ServicePortId {
+                service: service.id.clone(),
+                port: port.port,
+            };
             let scope = export.scope.clone();
             let end_to_end = own.gateways_forward && !is_udp;
             let sticky = export.session_affinity.is_client_ip();
-            let subsets =
-                own.subsets.iter().map(|(name, subset)| (name.clone(), subset & &endpoints)).collect();
+            let subsets = own
+                .subsets
+                .iter()
+                .map(|(name, subset)| (name.clone(), subset & &endpoints))
+                .collect();
             let clients = own.clients.get(&port.port).cloned().unwrap_or_default();
             let endpoints = Arc::new(endpoints);
             let proxy_protocol = own.proxy_protocol;
@@ -66,14 +80,24 @@ pub(crate) fn routes(
 
 fn traits(own: &LocalExport, port: &ServicePort) -> TraitsByAddress {
     let traits = |backend: &LocalEndpoint| {
-        let listed = own.export.endpoint_list.as_ref().and_then(|list| list.endpoints().get(&backend.id));
+        let listed = own
+            .export
+            .endpoint_list
+            .as_ref()
+            .and_then(|list| list.endpoints().get(&backend.id));
         let class = listed.map(|listed| listed.class.as_ref());
         EndpointTraits {
             id: backend.id,
             end_to_end: own.gateways_forward || own.sidecars.contains_key(&backend.address),
             identity: Tag::of_identity(own.sidecars.get(&backend.address)),
-            labels: class.iter().flat_map(|class| &class.labels).map(Tag::of_label).collect(),
+            labels: class
+                .iter()
+                .flat_map(|class| &class.labels)
+                .map(Tag::of_label)
+                .collect(),
         }
     };
-    targets::ready_backends(own, port).map(|backend| (backend.address, traits(backend))).collect()
+    targets::ready_backends(own, port)
+        .map(|backend| (backend.address, traits(backend)))
+        .collect()
 }

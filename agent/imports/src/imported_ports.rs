@@ -34,11 +34,21 @@ pub(crate) fn ports<'a>(
     context: &'a PlanContext,
     now: UnixMillis,
 ) -> Vec<RankedPort<'a>> {
-    let ports =
-        service.import.ports.iter().filter(|it| it.port.protocol == protocol && service.vip().is_some());
+    let ports = service
+        .import
+        .ports
+        .iter()
+        .filter(|it| it.port.protocol == protocol && service.vip().is_some());
     let ports = ports.map(|merged| RankedPort {
-        id: ServicePortId { service: service.id.clone(), port: merged.port.port },
-        ranking: context.caller(now).rank_port(service.id, service.exports.iter().map(AsRef::as_ref), merged),
+        id: ServicePortId {
+            service: service.id.clone(),
+            port: merged.port.port,
+        },
+        ranking: context.caller(now).rank_port(
+            service.id,
+            service.exports.iter().map(AsRef::as_ref),
+            merged,
+        ),
         service,
         port: &merged.port,
         context,
@@ -50,16 +60,26 @@ impl RankedPort<'_> {
     /// A port without a usable exporter keeps its listener, without endpoints: connections are refused at once, and the listener
     /// does not come and go with the readiness of other clusters.
     pub(crate) fn import(&self) -> ImportedPort {
-        let Self { service, context, ranking, .. } = self;
+        let Self {
+            service,
+            context,
+            ranking,
+            ..
+        } = self;
         let is_impaired = |exporter: &&RankedExporter| {
-            let traffic =
-                context.clusters.get(&exporter.cluster).map(|cluster| cluster.traffic_of(service.id));
+            let traffic = context
+                .clusters
+                .get(&exporter.cluster)
+                .map(|cluster| cluster.traffic_of(service.id));
             exporter.reason.is_last_resort()
                 || exporter.ramp_up != Traffic::ALL
                 || traffic != Some(Traffic::ALL)
         };
         // Proxies know both addresses in each mode, so that a change of the mode fails no request.
-        let mut addresses = service.vip().map(|vip| context.vip_view.addresses(vip)).unwrap_or_default();
+        let mut addresses = service
+            .vip()
+            .map(|vip| context.vip_view.addresses(vip))
+            .unwrap_or_default();
         addresses.extend(&service.access.cluster_ips);
         let port = PortEndpoints {
             vip: addresses,
@@ -79,22 +99,36 @@ impl RankedPort<'_> {
                 .traffic_distribution
                 .as_deref()
                 .is_some_and(|value| PREFER_ZONE.contains(&value)),
-            impaired: ranking.exporters.iter().filter(is_impaired).map(|it| it.cluster.clone()).collect(),
+            impaired: ranking
+                .exporters
+                .iter()
+                .filter(is_impaired)
+                .map(|it| it.cluster.clone())
+                .collect(),
         }
     }
 
     /// The timeout for the most distant exporter.
     fn connect_timeout(&self) -> Duration {
-        proxy_timing::connect_timeout(self.ranking.exporters.iter().filter_map(|it| it.round_trip).max())
+        proxy_timing::connect_timeout(
+            self.ranking
+                .exporters
+                .iter()
+                .filter_map(|it| it.round_trip)
+                .max(),
+        )
     }
 
     /// The first group holds all exporters with a share of the traffic. One group follows for each tier of the others, to
     /// be tried if no target before it can be reached. Exporters that are drained, not allowed, or without ready
     /// endpoints or a known gateway have no targets. The paths that are not in use follow, each in a group of its own.
     fn priorities(&self, client: Client) -> Arc<Vec<Priority>> {
-        let (sharing, others): (Vec<_>, Vec<_>) = self.ranking.exporters.iter().partition(|it| it.share > 0);
+        let (sharing, others): (Vec<_>, Vec<_>) =
+            self.ranking.exporters.iter().partition(|it| it.share > 0);
         let (mut groups, mut standby) = (Vec::new(), Vec::new());
-        for exporters in std::iter::once(sharing.as_slice()).chain(others.chunk_by(|a, b| a.tier == b.tier)) {
+        for exporters in
+            std::iter::once(sharing.as_slice()).chain(others.chunk_by(|a, b| a.tier == b.tier))
+        {
             let mut group = Vec::new();
             for exporter in exporters {
                 let mut by_path = self.targets(exporter, client).into_iter().flatten();
@@ -103,14 +137,19 @@ impl RankedPort<'_> {
             }
             groups.push(group);
         }
-        let priorities =
-            groups.into_iter().chain(standby).filter(|group| !group.is_empty()).map(|mut endpoints| {
+        let priorities = groups
+            .into_iter()
+            .chain(standby)
+            .filter(|group| !group.is_empty())
+            .map(|mut endpoints| {
                 targets::reduce_weights(&mut endpoints);
                 Priority { endpoints }
             });
         let priorities = Arc::new(priorities.collect());
-        let mut port =
-            PortEndpoints { priorities, ..PortEndpoints::new(self.port.application_protocol(), Vec::new()) };
+        let mut port = PortEndpoints {
+            priorities,
+            ..PortEndpoints::new(self.port.application_protocol(), Vec::new())
+        };
         if self.port.protocol == Protocol::Tcp {
             port.demote(|target| {
                 target
@@ -124,8 +163,20 @@ impl RankedPort<'_> {
 
     /// The targets for each path to an exporter, the one in use first.
     fn targets(&self, exporter: &RankedExporter, client: Client) -> Option<Vec<Vec<Endpoint>>> {
-        let Self { id, service, port, context, .. } = self;
-        let RankedExporter { cluster, share, reason, paths, .. } = exporter;
+        let Self {
+            id,
+            service,
+            port,
+            context,
+            ..
+        } = self;
+        let RankedExporter {
+            cluster,
+            share,
+            reason,
+            paths,
+            ..
+        } = exporter;
         let ready = reason.ready_endpoints()?;
         let by_path = if cluster == &context.cluster {
             vec![targets::local(service.own?, port, context)]
@@ -142,6 +193,11 @@ impl RankedPort<'_> {
             }
         };
         let weight = if *share > 0 { *share } else { ready };
-        Some(by_path.into_iter().map(|targets| targets::distribute_weight(weight, targets)).collect())
+        Some(
+            by_path
+                .into_iter()
+                .map(|targets| targets::distribute_weight(weight, targets))
+                .collect(),
+        )
     }
 }

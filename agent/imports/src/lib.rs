@@ -32,7 +32,8 @@ use agent_ir::dns::DnsTable;
 use agent_ir::{ClusterLocality, Clusterset};
 use federation_model::capacity::ClientLoads;
 use federation_model::{
-    Bundle, Cluster, ClusterId, FailoverInputs, FederationView, Namespace, ServiceId, TrustDomain, UnixMillis,
+    Bundle, Cluster, ClusterId, FailoverInputs, FederationView, Namespace, ServiceId, TrustDomain,
+    UnixMillis,
 };
 
 pub use self::capacity::CapacityUse;
@@ -112,14 +113,29 @@ pub fn plan(
 /// The cluster of each trust domain. This cluster's own domain comes from its configuration.
 fn cluster_domains(view: &FederationView, config: &PlanConfig) -> BTreeMap<TrustDomain, ClusterId> {
     let others = view.clusters.values().filter(|c| c.id != config.cluster);
-    let mut domains: BTreeMap<_, _> = others.map(|c| (c.trust_domain.clone(), c.id.clone())).collect();
+    let mut domains: BTreeMap<_, _> = others
+        .map(|c| (c.trust_domain.clone(), c.id.clone()))
+        .collect();
     domains.insert(config.trust_domain.clone(), config.cluster.clone());
     domains
 }
 
 fn localities(view: &FederationView) -> BTreeMap<ClusterId, ClusterLocality> {
-    let locality = |Cluster { id, network, region, zone, .. }: &Cluster| {
-        (id.clone(), ClusterLocality { network: network.clone(), region: region.clone(), zone: zone.clone() })
+    let locality = |Cluster {
+                        id,
+                        network,
+                        region,
+                        zone,
+                        ..
+                    }: &Cluster| {
+        (
+            id.clone(),
+            ClusterLocality {
+                network: network.clone(),
+                region: region.clone(),
+                zone: zone.clone(),
+            },
+        )
     };
     view.clusters.values().map(locality).collect()
 }
@@ -136,11 +152,25 @@ fn bundles(
         .iter()
         .filter(|(domain, bundle)| domains.contains_key(*domain) || bundle.federated)
         .filter(|(domain, bundle)| &bundle.trust_domain == *domain);
-    let mut bundles: BTreeMap<_, _> =
-        known.map(|(domain, bundle)| (domain.clone(), bundle.clone())).collect();
-    if let Some(own) = config.bundle.as_ref().filter(|own| own.trust_domain == config.trust_domain) {
-        let revoked = bundles.remove(&config.trust_domain).map(|bundle| bundle.revoked).unwrap_or_default();
-        bundles.insert(config.trust_domain.clone(), Bundle { revoked, ..own.clone() });
+    let mut bundles: BTreeMap<_, _> = known
+        .map(|(domain, bundle)| (domain.clone(), bundle.clone()))
+        .collect();
+    if let Some(own) = config
+        .bundle
+        .as_ref()
+        .filter(|own| own.trust_domain == config.trust_domain)
+    {
+        let revoked = bundles
+            .remove(&config.trust_domain)
+            .map(|bundle| bundle.revoked)
+            .unwrap_or_default();
+        bundles.insert(
+            config.trust_domain.clone(),
+            Bundle {
+                revoked,
+                ..own.clone()
+            },
+        );
     }
     // These fields do not affect which certificates are trusted.
     for bundle in bundles.values_mut() {

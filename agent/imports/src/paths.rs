@@ -29,7 +29,11 @@ pub(crate) type AddressesByPath = BTreeMap<Path, Weights>;
 
 impl LocalPaths {
     pub(crate) fn weights(&self) -> Weights {
-        self.internal_addresses.iter().take(MAX_GATEWAYS).map(|address| (*address, 1)).collect()
+        self.internal_addresses
+            .iter()
+            .take(MAX_GATEWAYS)
+            .map(|address| (*address, 1))
+            .collect()
     }
 }
 
@@ -63,10 +67,17 @@ fn by_path(
         let mut all = match &path {
             Path::Direct => dialed(other, own),
             Path::Reverse => local.weights(),
-            Path::Relay(relay) => clusters.get(relay).map(|relay| dialed(relay, own)).unwrap_or_default(),
+            Path::Relay(relay) => clusters
+                .get(relay)
+                .map(|relay| dialed(relay, own))
+                .unwrap_or_default(),
         };
         all.retain(|address, _| !seen.contains(address));
-        let limit = if path.relay().is_some() { MAX_RELAY_ADDRESSES } else { MAX_GATEWAYS - reserved };
+        let limit = if path.relay().is_some() {
+            MAX_RELAY_ADDRESSES
+        } else {
+            MAX_GATEWAYS - reserved
+        };
         let kept = sample(all, limit, [&own.id, &other.id]);
         seen.extend(kept.keys().copied());
         (path, kept)
@@ -80,7 +91,11 @@ fn dialed(cluster: &Cluster, caller: &Cluster) -> Weights {
 }
 
 fn weights(cluster: &Cluster, gateways: &[Gateway]) -> Weights {
-    let mut all: Weights = gateways.iter().take(MAX_GATEWAYS).map(|gateway| (gateway.address, 0)).collect();
+    let mut all: Weights = gateways
+        .iter()
+        .take(MAX_GATEWAYS)
+        .map(|gateway| (gateway.address, 0))
+        .collect();
     all.extend(cluster.gateway_weights(gateways));
     all
 }
@@ -92,7 +107,10 @@ fn sample(all: Weights, limit: usize, [caller, exporter]: [&ClusterId; 2]) -> We
     }
     let mut all = Vec::from_iter(all);
     all.sort_by_cached_key(|(address, weight)| {
-        (*weight == 0, stable_hash(&[caller.as_str(), exporter.as_str(), &address.to_string()]))
+        (
+            *weight == 0,
+            stable_hash(&[caller.as_str(), exporter.as_str(), &address.to_string()]),
+        )
     });
     all.into_iter().take(limit).collect()
 }
@@ -107,27 +125,41 @@ pub(crate) fn for_gateways(
     addresses: &BTreeMap<ClusterId, AddressesByPath>,
     local: &LocalPaths,
 ) -> (BTreeMap<ClusterId, BTreeSet<SocketAddr>>, GatewayPaths) {
-    let mut paths =
-        view.clusters.get(id).map(|own| reverse_sessions(own, &view.clusters)).unwrap_or_default();
+    let mut paths = view
+        .clusters
+        .get(id)
+        .map(|own| reverse_sessions(own, &view.clusters))
+        .unwrap_or_default();
     paths.uses_http_proxy = local.uses_http_proxy;
     // Each change of these addresses sends the whole configuration again.
     if paths.uses_http_proxy || !paths.reverse_from.is_empty() {
         paths.internal_addresses = local.weights().into_keys().collect();
     }
     let exporters = LazyCell::new(|| {
-        let exports = view.exports.values().flat_map(|exporters| exporters.values());
-        exports.filter(|export| export.visible_to(id)).map(|export| &export.cluster).collect::<BTreeSet<_>>()
+        let exports = view
+            .exports
+            .values()
+            .flat_map(|exporters| exporters.values());
+        exports
+            .filter(|export| export.visible_to(id))
+            .map(|export| &export.cluster)
+            .collect::<BTreeSet<_>>()
     });
     let mut peers: BTreeMap<ClusterId, BTreeSet<SocketAddr>> = BTreeMap::new();
     for (cluster, by_path) in addresses {
         let probed = peers.entry(cluster.clone()).or_default();
-        for (path, weights) in
-            by_path.iter().filter(|(path, _)| path.relay().is_none() || exporters.contains(cluster))
+        for (path, weights) in by_path
+            .iter()
+            .filter(|(path, _)| path.relay().is_none() || exporters.contains(cluster))
         {
             probed.extend(weights.keys());
             let Some(relay) = path.relay() else { continue };
             for address in weights.keys() {
-                paths.relay_addresses.entry(cluster.clone()).or_default().insert(*address, relay.clone());
+                paths
+                    .relay_addresses
+                    .entry(cluster.clone())
+                    .or_default()
+                    .insert(*address, relay.clone());
             }
         }
     }
@@ -138,11 +170,19 @@ fn reverse_sessions(own: &Cluster, clusters: &SharedMap<ClusterId, Cluster>) -> 
     let mut paths = GatewayPaths::default();
     for other in clusters.values() {
         if own.opens_reverse_sessions_to(other) {
-            let undrained = dialed(other, own).into_iter().filter(|(_, weight)| *weight > 0);
-            paths.reverse_to.insert(other.id.clone(), undrained.map(|(address, _)| address).collect());
+            let undrained = dialed(other, own)
+                .into_iter()
+                .filter(|(_, weight)| *weight > 0);
+            paths.reverse_to.insert(
+                other.id.clone(),
+                undrained.map(|(address, _)| address).collect(),
+            );
         }
         if other.opens_reverse_sessions_to(own) {
-            paths.reverse_from.extend([ReverseCluster::entry(other.id.clone(), own.relays_for(other))]);
+            paths.reverse_from.extend([ReverseCluster::entry(
+                other.id.clone(),
+                own.relays_for(other),
+            )]);
         }
     }
     paths

@@ -44,11 +44,20 @@ struct Changes {
 impl PlannedService {
     fn new(id: &ServiceId, inputs: ServiceInputs, context: &PlanContext, now: UnixMillis) -> Self {
         let plan = ServicePlan::new(id, &inputs, context, now);
-        Self { inputs, load: context.loads.get(id).cloned(), plan }
+        Self {
+            inputs,
+            load: context.loads.get(id).cloned(),
+            plan,
+        }
     }
 
     /// Whether the plan is still valid for `inputs` and `load`.
-    fn is_current(&self, inputs: &ServiceInputs, load: Option<&ClientLoad>, changes: &Changes) -> bool {
+    fn is_current(
+        &self,
+        inputs: &ServiceInputs,
+        load: Option<&ClientLoad>,
+        changes: &Changes,
+    ) -> bool {
         self.plan.next_change_at.is_none_or(|at| changes.now < at)
             && &self.inputs == inputs
             && self.load.as_ref() == load
@@ -67,7 +76,8 @@ impl ImportPlanner {
     ) -> DesiredState {
         let inputs = ServiceInputs::all(view, local, &config.pod_access);
         let context = PlanContext::new(view, config, failover);
-        let (gateways, paths) = paths::for_gateways(view, &config.cluster, &context.addresses, &config.paths);
+        let (gateways, paths) =
+            paths::for_gateways(view, &config.cluster, &context.addresses, &config.paths);
         let dns_changed = self.update(view, inputs, context, failover.now);
         if dns_changed || self.namespaces != config.namespaces {
             self.namespaces.clone_from(&config.namespaces);
@@ -83,35 +93,64 @@ impl ImportPlanner {
         };
         let own = view.clusters.get(&config.cluster);
         let clusterset = Clusterset {
-            trust: Arc::clone(self.trust.insert(agent_ir::memo::reuse(self.trust.as_ref(), trust))),
+            trust: Arc::clone(
+                self.trust
+                    .insert(agent_ir::memo::reuse(self.trust.as_ref(), trust)),
+            ),
             gateways,
             paths,
             localities: localities(view).into(),
-            exports: plans().flat_map(|plan| plan.exports.iter().cloned()).collect(),
-            udp_exports: plans().flat_map(|plan| plan.udp_exports.iter().cloned()).collect(),
-            imports: plans().flat_map(|plan| plan.imports.iter().cloned()).collect(),
-            udp_imports: plans().flat_map(|plan| plan.udp_imports.iter().cloned()).collect(),
+            exports: plans()
+                .flat_map(|plan| plan.exports.iter().cloned())
+                .collect(),
+            udp_exports: plans()
+                .flat_map(|plan| plan.udp_exports.iter().cloned())
+                .collect(),
+            imports: plans()
+                .flat_map(|plan| plan.imports.iter().cloned())
+                .collect(),
+            udp_imports: plans()
+                .flat_map(|plan| plan.udp_imports.iter().cloned())
+                .collect(),
             listen_ports: config.listen_ports.clone().unwrap_or_default(),
-            drains: own.map(|own| drains::completed(own, local)).unwrap_or_default(),
+            drains: own
+                .map(|own| drains::completed(own, local))
+                .unwrap_or_default(),
             withheld_endpoints: drains::withheld_endpoints(local),
         };
         let next_change_at = plans().filter_map(|plan| plan.next_change_at).min();
-        let direct =
-            self.services.iter().filter_map(|(id, service)| Some((id.clone(), service.plan.direct.clone()?)));
-        let capacities =
-            self.services.iter().filter_map(|(id, service)| Some((id.clone(), service.plan.capacity?)));
+        let direct = self
+            .services
+            .iter()
+            .filter_map(|(id, service)| Some((id.clone(), service.plan.direct.clone()?)));
+        let capacities = self
+            .services
+            .iter()
+            .filter_map(|(id, service)| Some((id.clone(), service.plan.capacity?)));
         let (direct, capacities) = (direct.collect(), capacities.collect());
-        DesiredState { dns: Arc::clone(&self.dns), clusterset, direct, capacities, next_change_at }
+        DesiredState {
+            dns: Arc::clone(&self.dns),
+            clusterset,
+            direct,
+            capacities,
+            next_change_at,
+        }
     }
 
     /// Builds the DNS table anew.
     fn update_dns(&mut self) {
-        let resolves =
-            |id: &ServiceId| self.namespaces.as_ref().is_none_or(|all| all.contains(&id.namespace));
+        let resolves = |id: &ServiceId| {
+            self.namespaces
+                .as_ref()
+                .is_none_or(|all| all.contains(&id.namespace))
+        };
         let with_records = self.services.iter().filter(|(id, _)| resolves(id));
-        let record =
-            |(id, service): (&ServiceId, &PlannedService)| Some((id.clone(), service.plan.dns.clone()?));
-        self.dns = Arc::new(DnsTable { services: with_records.filter_map(record).collect() });
+        let record = |(id, service): (&ServiceId, &PlannedService)| {
+            Some((id.clone(), service.plan.dns.clone()?))
+        };
+        self.dns = Arc::new(DnsTable {
+            services: with_records.filter_map(record).collect(),
+        });
     }
 
     /// Plans changed services. Returns whether a DNS record changed.
@@ -122,7 +161,10 @@ impl ImportPlanner {
         context: PlanContext,
         now: UnixMillis,
     ) -> bool {
-        let clusters = self.context.as_ref().and_then(|before| context.changed_clusters(before));
+        let clusters = self
+            .context
+            .as_ref()
+            .and_then(|before| context.changed_clusters(before));
         let clusters = clusters.unwrap_or_else(|| {
             self.services.clear();
             BTreeSet::new()
@@ -165,9 +207,11 @@ impl ImportPlanner {
     ) {
         let mut before = SortedLookup::new(std::mem::take(&mut self.services));
         let planned = |(id, inputs): (&ServiceId, ServiceInputs)| {
-            let current =
-                before.take(id).filter(|service| service.is_current(&inputs, context.loads.get(id), changes));
-            let service = current.unwrap_or_else(|| PlannedService::new(id, inputs, context, changes.now));
+            let current = before
+                .take(id)
+                .filter(|service| service.is_current(&inputs, context.loads.get(id), changes));
+            let service =
+                current.unwrap_or_else(|| PlannedService::new(id, inputs, context, changes.now));
             (id.clone(), service)
         };
         self.services = inputs.map(planned).collect();

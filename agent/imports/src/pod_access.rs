@@ -78,10 +78,23 @@ impl PodAccess {
     #[must_use]
     pub fn for_earlier_release(self) -> Self {
         let withheld = Some(Withheld::ClusterIps);
-        let services = self.services.into_iter().map(|(id, ServiceAccess { cluster_ips, .. })| {
-            (id, ServiceAccess { cluster_ips, withheld, ..ServiceAccess::default() })
-        });
-        Self { mode: AddressMode::Vip, services: services.collect() }
+        let services = self
+            .services
+            .into_iter()
+            .map(|(id, ServiceAccess { cluster_ips, .. })| {
+                (
+                    id,
+                    ServiceAccess {
+                        cluster_ips,
+                        withheld,
+                        ..ServiceAccess::default()
+                    },
+                )
+            });
+        Self {
+            mode: AddressMode::Vip,
+            services: services.collect(),
+        }
     }
 }
 
@@ -92,13 +105,23 @@ impl ServiceAccess {
     }
 
     /// The addresses that clients get. Without a derived Service: the VIPs in a cluster that uses them, and otherwise none.
-    pub fn addresses(&self, mode: AddressMode, vips: Vec<IpAddr>, has_affinity: bool) -> Vec<IpAddr> {
-        let has_cluster_ips = !self.cluster_ips.is_empty() && self.withheld != Some(Withheld::ClusterIps);
+    pub fn addresses(
+        &self,
+        mode: AddressMode,
+        vips: Vec<IpAddr>,
+        has_affinity: bool,
+    ) -> Vec<IpAddr> {
+        let has_cluster_ips =
+            !self.cluster_ips.is_empty() && self.withheld != Some(Withheld::ClusterIps);
         match mode {
-            AddressMode::Vip if !(self.needs_client_address(has_affinity) && has_cluster_ips) => vips,
+            AddressMode::Vip if !(self.needs_client_address(has_affinity) && has_cluster_ips) => {
+                vips
+            }
             AddressMode::Vip | AddressMode::ClusterIp { .. } => {
-                let of_pods =
-                    self.cluster_ips.iter().find(|address| Some(IpFamily::of(**address)) == self.only_family);
+                let of_pods = self
+                    .cluster_ips
+                    .iter()
+                    .find(|address| Some(IpFamily::of(**address)) == self.only_family);
                 of_pods.map_or_else(|| self.cluster_ips.clone(), |address| vec![*address])
             }
         }
@@ -126,7 +149,11 @@ pub(crate) fn preferred_pods<'a>(
 ) -> Arc<[DirectEndpoint]> {
     let mut pods: BTreeMap<IpAddr, BTreeMap<_, _>> = BTreeMap::new();
     for (protocol, (id, import)) in ports {
-        let preferred = import.by_gateway.iter().take(1).flat_map(|priority| &priority.endpoints);
+        let preferred = import
+            .by_gateway
+            .iter()
+            .take(1)
+            .flat_map(|priority| &priority.endpoints);
         for endpoint in preferred.filter(|endpoint| endpoint.cluster == *local) {
             let target = NonZeroU16::new(endpoint.address.port());
             pods.entry(endpoint.address.ip())
@@ -134,16 +161,28 @@ pub(crate) fn preferred_pods<'a>(
                 .extend(target.map(|port| ((id.port, protocol), port)));
         }
     }
-    pods.into_iter().map(|(address, ports)| DirectEndpoint { address, hostname: None, ports }).collect()
+    pods.into_iter()
+        .map(|(address, ports)| DirectEndpoint {
+            address,
+            hostname: None,
+            ports,
+        })
+        .collect()
 }
 
 /// The addresses in the DNS records of a headless import. The label of each is `HOSTNAME-CLUSTER`.
 pub(crate) fn headless_endpoints(records: &DnsService) -> Option<Arc<[DirectEndpoint]>> {
-    let DnsKind::Headless(endpoints) = &records.kind else { return None };
+    let DnsKind::Headless(endpoints) = &records.kind else {
+        return None;
+    };
     let endpoints = endpoints.iter().map(|endpoint| {
         let label = format!("{}-{}", endpoint.hostname, endpoint.cluster);
         let hostname = (label.len() <= MAX_LABEL).then_some(label);
-        DirectEndpoint { address: endpoint.address, hostname, ports: BTreeMap::new() }
+        DirectEndpoint {
+            address: endpoint.address,
+            hostname,
+            ports: BTreeMap::new(),
+        }
     });
     Some(endpoints.collect())
 }

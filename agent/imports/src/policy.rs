@@ -16,7 +16,9 @@ pub fn effective_policies(policies: &Policies) -> BTreeMap<Scope, FailoverPolicy
     let mut by_scope = BTreeMap::new();
     for object in policies.values() {
         for scope in &object.scopes {
-            by_scope.entry(scope.clone()).or_insert_with(|| object.policy.clone());
+            by_scope
+                .entry(scope.clone())
+                .or_insert_with(|| object.policy.clone());
         }
     }
     by_scope
@@ -55,12 +57,16 @@ pub fn policy_warnings(
             Order::Clusters(named) => named.iter().collect(),
             Order::Weights(weights) => weights.keys().collect(),
         };
-        let unknown = named.into_iter().filter(|named| !clusters.contains_key(named));
+        let unknown = named
+            .into_iter()
+            .filter(|named| !clusters.contains_key(named));
         found.extend(unknown.map(|cluster| format!("no cluster named {cluster} has joined")));
         let regions = object.policy.allowed_regions.iter().flatten();
-        for region in
-            regions.filter(|region| clusters.values().all(|known| known.region.as_ref() != Some(*region)))
-        {
+        for region in regions.filter(|region| {
+            clusters
+                .values()
+                .all(|known| known.region.as_ref() != Some(*region))
+        }) {
             found.push(format!("no cluster is in region {region}"));
         }
         if !found.is_empty() {
@@ -88,9 +94,17 @@ mod tests {
     fn policies_of_one_namespace_do_not_displace_others_from_the_report() {
         let many = (0..2 * MAX_POLICIES).map(|number| format!("a/s{number}"));
         let scopes = many.chain(["*", "shop/web"].map(String::from));
-        let reported = reported(&scopes.map(|it| (it.parse().unwrap(), FailoverPolicy::default())).collect());
+        let reported = reported(
+            &scopes
+                .map(|it| (it.parse().unwrap(), FailoverPolicy::default()))
+                .collect(),
+        );
         assert_eq!(reported.len(), MAX_POLICIES);
-        assert!(["*", "shop/web"].iter().all(|scope| reported.contains_key(&scope.parse().unwrap())));
+        assert!(
+            ["*", "shop/web"]
+                .iter()
+                .all(|scope| reported.contains_key(&scope.parse().unwrap()))
+        );
     }
 
     #[test]
@@ -98,13 +112,22 @@ mod tests {
         let [a, b] = ["shop/a", "shop/b"].map(|key| ObjectKey::from(key.to_owned()));
         let policies = Policies::from([
             (b.clone(), object(json!({"threshold": 20}))),
-            (a.clone(), object(json!({"clusters": ["nowhere"], "allowedRegions": ["eu-9"]}))),
+            (
+                a.clone(),
+                object(json!({"clusters": ["nowhere"], "allowedRegions": ["eu-9"]})),
+            ),
         ]);
         let effective = effective_policies(&policies);
         assert_eq!(effective.len(), 1);
         assert!(effective.values().all(|policy| policy.threshold == 70));
         let warnings = policy_warnings(&policies, &SharedMap::new());
-        assert_eq!(warnings[&a], ["no cluster named nowhere has joined", "no cluster is in region eu-9"]);
+        assert_eq!(
+            warnings[&a],
+            [
+                "no cluster named nowhere has joined",
+                "no cluster is in region eu-9"
+            ]
+        );
         assert_eq!(warnings[&b], ["policy shop/a already applies to shop/*"]);
     }
 }

@@ -19,12 +19,23 @@ pub(crate) fn targets(
     gateways: &[Vec<Endpoint>],
     context: &PlanContext,
 ) -> Vec<Endpoint> {
-    let Some(gateway) = gateways.iter().flatten().next() else { return Vec::new() };
+    let Some(gateway) = gateways.iter().flatten().next() else {
+        return Vec::new();
+    };
     let is_trusted = |(_, endpoint): &(&EndpointId, &ListedEndpoint)| {
-        endpoint.class.identity.as_ref().is_none_or(|identity| !context.revoked.contains(identity))
+        endpoint
+            .class
+            .identity
+            .as_ref()
+            .is_none_or(|identity| !context.revoked.contains(identity))
     };
     let target = |(id, endpoint): (&EndpointId, &ListedEndpoint)| {
-        let ListedEndpoint { zone, hostname, class, .. } = endpoint.clone();
+        let ListedEndpoint {
+            zone,
+            hostname,
+            class,
+            ..
+        } = endpoint.clone();
         let selector = EndpointSelector::new(*id, class.identity.as_ref());
         let (gateways, has_standby) = order(gateways, *id, context);
         let remote = RemoteEndpoint {
@@ -37,27 +48,48 @@ pub(crate) fn targets(
             class,
             is_outdated: context.is_outdated(&gateway.cluster),
         };
-        let target = Endpoint::new(remote.placeholder(), gateway.cluster.clone(), gateway.via.clone());
-        Endpoint { zone, remote: Some(remote.into()), ..target }
+        let target = Endpoint::new(
+            remote.placeholder(),
+            gateway.cluster.clone(),
+            gateway.via.clone(),
+        );
+        Endpoint {
+            zone,
+            remote: Some(remote.into()),
+            ..target
+        }
     };
-    list.serving(port.port).filter(is_trusted).map(target).collect()
+    list.serving(port.port)
+        .filter(is_trusted)
+        .map(target)
+        .collect()
 }
 
 /// The gateways of the first path with a reachable one, and then one of the next path, if there is any.
 ///
 /// Each gateway comes first for a share of the endpoints that follows its weight, unless it is unreachable. A change of one gateway
 /// moves only the endpoints that it gains or loses (weighted rendezvous hashing).
-fn order(gateways: &[Vec<Endpoint>], endpoint: EndpointId, context: &PlanContext) -> (Vec<SocketAddr>, bool) {
+fn order(
+    gateways: &[Vec<Endpoint>],
+    endpoint: EndpointId,
+    context: &PlanContext,
+) -> (Vec<SocketAddr>, bool) {
     let distance = |gateway: &Endpoint| {
-        let hash =
-            stable_hash(&[context.cluster.as_str(), &endpoint.to_string(), &gateway.address.to_string()]);
+        let hash = stable_hash(&[
+            context.cluster.as_str(),
+            &endpoint.to_string(),
+            &gateway.address.to_string(),
+        ]);
         let chance = (f64::from(u32::try_from(hash >> 32).unwrap_or(0)) + 1.0) / 4_294_967_296.0;
         -chance.ln() / f64::from(gateway.weight)
     };
-    let is_unreachable = |gateway: &Endpoint| context.is_unreachable(&gateway.cluster, gateway.address);
+    let is_unreachable =
+        |gateway: &Endpoint| context.is_unreachable(&gateway.cluster, gateway.address);
     let ranked = |gateways: &Vec<Endpoint>| {
-        let mut ranked: Vec<_> =
-            gateways.iter().map(|it| (is_unreachable(it), distance(it), it.address)).collect();
+        let mut ranked: Vec<_> = gateways
+            .iter()
+            .map(|it| (is_unreachable(it), distance(it), it.address))
+            .collect();
         ranked.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
         ranked.into_iter().map(|(_, _, address)| address)
     };

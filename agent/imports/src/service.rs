@@ -26,7 +26,9 @@ pub(crate) struct ServiceInputs {
 
 impl ServiceInputs {
     pub(crate) fn is_exported_by_any(&self, clusters: &BTreeSet<ClusterId>) -> bool {
-        clusters.iter().any(|cluster| self.exporters.contains_key(cluster))
+        clusters
+            .iter()
+            .any(|cluster| self.exporters.contains_key(cluster))
     }
 
     /// The inputs of each service in the federation's catalog, by name.
@@ -35,19 +37,34 @@ impl ServiceInputs {
         local: &'v LocalView,
         pod_access: &'v PodAccess,
     ) -> impl Iterator<Item = (&'v ServiceId, Self)> {
-        let (mut own, mut vips) = (SortedLookup::new(&local.exports), SortedLookup::new(&view.vips));
+        let (mut own, mut vips) = (
+            SortedLookup::new(&local.exports),
+            SortedLookup::new(&view.vips),
+        );
         let mut access = SortedLookup::new(&pod_access.services);
         view.exports.iter().map(move |(id, exporters)| {
             let (own, vip) = (own.take(id).cloned(), vips.take(id).copied());
             let endpoints = exporters.values().flat_map(|export| &export.endpoints);
             let pod_vips = endpoints.filter_map(|endpoint| {
-                let pod = ServiceId { namespace: id.namespace.clone(), name: endpoint.vip_service.clone()? };
+                let pod = ServiceId {
+                    namespace: id.namespace.clone(),
+                    name: endpoint.vip_service.clone()?,
+                };
                 let vip = *view.vips.get(&pod)?;
                 let access = pod_access.services.get(&pod).cloned().unwrap_or_default();
                 Some((pod.name, (vip, access)))
             });
             let access = access.take(id).cloned().unwrap_or_default();
-            (id, Self { exporters: Arc::clone(exporters), own, vip, access, pod_vips: pod_vips.collect() })
+            (
+                id,
+                Self {
+                    exporters: Arc::clone(exporters),
+                    own,
+                    vip,
+                    access,
+                    pod_vips: pod_vips.collect(),
+                },
+            )
         })
     }
 }
@@ -70,7 +87,11 @@ pub(crate) struct VisibleService<'a> {
 impl<'a> VisibleService<'a> {
     /// `None` if this cluster may use no export of the service. Its own export is used only if the federation has
     /// accepted it and the cluster still offers it.
-    pub(crate) fn new(id: &'a ServiceId, inputs: &'a ServiceInputs, cluster: &ClusterId) -> Option<Self> {
+    pub(crate) fn new(
+        id: &'a ServiceId,
+        inputs: &'a ServiceInputs,
+        cluster: &ClusterId,
+    ) -> Option<Self> {
         let mut own = None;
         let visible = |export: &'a Export| {
             if &export.cluster != cluster {
@@ -80,21 +101,50 @@ impl<'a> VisibleService<'a> {
             // The federation assigns age and generation. The rest is current in the local view.
             let current = own.map(|own| own.export.as_ref().clone())?;
             let (first_seen, generation) = (export.first_seen, export.generation);
-            Some(Cow::Owned(Export { first_seen, generation, ..current }))
+            Some(Cow::Owned(Export {
+                first_seen,
+                generation,
+                ..current
+            }))
         };
-        let exports: Vec<_> = inputs.exporters.values().map(AsRef::as_ref).filter_map(visible).collect();
+        let exports: Vec<_> = inputs
+            .exporters
+            .values()
+            .map(AsRef::as_ref)
+            .filter_map(visible)
+            .collect();
         let import = Import::merge(exports.iter().map(AsRef::as_ref))?;
-        let ServiceInputs { access, pod_vips, vip, .. } = inputs;
-        Some(Self { id, import, exports, own, access, pod_vips, vip: vip.as_ref() })
+        let ServiceInputs {
+            access,
+            pod_vips,
+            vip,
+            ..
+        } = inputs;
+        Some(Self {
+            id,
+            import,
+            exports,
+            own,
+            access,
+            pod_vips,
+            vip: vip.as_ref(),
+        })
     }
 
     pub(crate) fn export_of(&self, cluster: &ClusterId) -> Option<&Export> {
-        self.exports.iter().map(AsRef::as_ref).find(|export| &export.cluster == cluster)
+        self.exports
+            .iter()
+            .map(AsRef::as_ref)
+            .find(|export| &export.cluster == cluster)
     }
 
     /// The VIP, once the federation has assigned it. A headless service has none.
     pub(crate) fn vip(&self) -> Option<&Vip> {
-        if self.import.kind == ExportKind::ClusterSetIp { self.vip } else { None }
+        if self.import.kind == ExportKind::ClusterSetIp {
+            self.vip
+        } else {
+            None
+        }
     }
 
     /// Whether the federation has assigned a VIP, even if the service is headless in this cluster's merge.

@@ -36,19 +36,27 @@ impl ServicePlan {
         context: &PlanContext,
         now: UnixMillis,
     ) -> Self {
-        let Some(service) = VisibleService::new(id, inputs, &context.cluster) else { return Self::default() };
+        let Some(service) = VisibleService::new(id, inputs, &context.cluster) else {
+            return Self::default();
+        };
         let [tcp, udp] = [Protocol::Tcp, Protocol::Udp]
             .map(|protocol| imported_ports::ports(&service, protocol, context, now));
-        let [imports, udp_imports] = [&tcp, &udp]
-            .map(|ports| Vec::from_iter(ports.iter().map(|port| (port.id.clone(), Arc::new(port.import())))));
+        let [imports, udp_imports] = [&tcp, &udp].map(|ports| {
+            Vec::from_iter(
+                ports
+                    .iter()
+                    .map(|port| (port.id.clone(), Arc::new(port.import()))),
+            )
+        });
         let dns = dns::records(&service, context).map(Arc::new);
         let direct = match service.import.kind {
             ExportKind::Headless if context.address_mode == AddressMode::Vip => None,
             ExportKind::Headless => dns.as_deref().and_then(pod_access::headless_endpoints),
             ExportKind::ClusterSetIp if service.access.local_path == LocalPath::Gateway => None,
             ExportKind::ClusterSetIp => {
-                let ports =
-                    repeat(Protocol::Tcp).zip(&imports).chain(repeat(Protocol::Udp).zip(&udp_imports));
+                let ports = repeat(Protocol::Tcp)
+                    .zip(&imports)
+                    .chain(repeat(Protocol::Udp).zip(&udp_imports));
                 Some(pod_access::preferred_pods(&context.cluster, ports))
             }
         };
@@ -64,7 +72,11 @@ impl ServicePlan {
                 .chain(&udp)
                 .next()
                 .and_then(|port| CapacityUse::new(&service, &port.ranking, &context.cluster)),
-            next_change_at: tcp.iter().chain(&udp).filter_map(|port| port.ranking.next_change_at).min(),
+            next_change_at: tcp
+                .iter()
+                .chain(&udp)
+                .filter_map(|port| port.ranking.next_change_at)
+                .min(),
         }
     }
 }

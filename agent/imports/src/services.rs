@@ -18,11 +18,23 @@ pub struct ImportedService {
 }
 
 /// Lists the imported services by name: the same ones that [`plan`](super::plan()) covers.
-pub fn imports(view: &FederationView, local: &LocalView, config: &PlanConfig) -> Vec<ImportedService> {
+pub fn imports(
+    view: &FederationView,
+    local: &LocalView,
+    config: &PlanConfig,
+) -> Vec<ImportedService> {
     let imported = |(id, inputs)| {
         let service = VisibleService::new(id, &inputs, &config.cluster)?;
-        let vip = service.vip().map(|vip| config.vip_view.addresses(vip)).unwrap_or_default();
-        Some(ImportedService { vip, import: service.import })
+        let vip = service
+            .vip()
+            .map(|vip| config.vip_view.addresses(vip))
+            .unwrap_or_default();
+        Some(ImportedService {
+            vip,
+            import: service.import,
+        })
     };
-    ServiceInputs::all(view, local, &config.pod_access).filter_map(imported).collect()
+    ServiceInputs::all(view, local, &config.pod_access)
+        .filter_map(imported)
+        .collect()
 }

@@ -28,22 +28,39 @@ pub(crate) fn ready_backends<'a>(
     own: &'a LocalExport,
     port: &ServicePort,
 ) -> impl Iterator<Item = &'a LocalEndpoint> {
-    let backends = if port.protocol == Protocol::Udp { &own.udp_backends } else { &own.backends };
+    let backends = if port.protocol == Protocol::Udp {
+        &own.udp_backends
+    } else {
+        &own.backends
+    };
     let number = port.port;
-    backends.iter().filter(move |it| it.ready && it.port == number)
+    backends
+        .iter()
+        .filter(move |it| it.ready && it.port == number)
 }
 
 /// Ready endpoints of this cluster, with equal weights. Endpoints that terminate mTLS from other clusters also get it from local
 /// clients, and may reject plaintext connections.
 pub(crate) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext) -> Vec<Endpoint> {
     let is_tcp = port.protocol == Protocol::Tcp;
-    let for_all = (is_tcp && own.gateways_forward)
-        .then(|| mtls(&own.export, port, "", &context.trust_domain, &context.revoked));
+    let for_all = (is_tcp && own.gateways_forward).then(|| {
+        mtls(
+            &own.export,
+            port,
+            "",
+            &context.trust_domain,
+            &context.revoked,
+        )
+    });
     let target = |backend: &LocalEndpoint| {
         let via = match (&for_all, own.sidecars.get(&backend.address)) {
             (Some(via), _) => via.clone()?,
             (None, Some(id)) if is_tcp => Via::Mtls {
-                sni: ServicePortId { service: own.export.service.clone(), port: port.port }.sni(),
+                sni: ServicePortId {
+                    service: own.export.service.clone(),
+                    port: port.port,
+                }
+                .sni(),
                 trust_domain: id.trust_domain().clone(),
                 expect: ExpectedPeer::OneOf(BTreeSet::from([id.clone()])),
             },
@@ -79,24 +96,48 @@ pub(crate) fn remote(
     };
     let by_path = match outbound_gateways {
         Some(gateways) => vec![(&Path::Reverse, gateways)],
-        None => paths.iter().filter_map(|path| Some((path, addresses.get(path)?))).collect(),
+        None => paths
+            .iter()
+            .filter_map(|path| Some((path, addresses.get(path)?)))
+            .collect(),
     };
     // Envoy has one server name for all addresses of an endpoint, so its direct path gets the tag too.
-    let tags_all = client == Client::WorkloadProxy && by_path.iter().any(|(path, _)| **path != Path::Direct);
+    let tags_all =
+        client == Client::WorkloadProxy && by_path.iter().any(|(path, _)| **path != Path::Direct);
     let targets = |(path, weights): (&Path, &Weights)| {
-        let subset = ClusterTag::prepend((tags_all || *path != Path::Direct).then(|| ClusterTag::of(id)), "");
-        let via = mtls(export, port, &subset, &cluster.trust_domain, &context.revoked)?;
+        let subset = ClusterTag::prepend(
+            (tags_all || *path != Path::Direct).then(|| ClusterTag::of(id)),
+            "",
+        );
+        let via = mtls(
+            export,
+            port,
+            &subset,
+            &cluster.trust_domain,
+            &context.revoked,
+        )?;
         let undrained = weights.iter().filter(|(_, weight)| **weight > 0);
-        let target =
-            |(&address, &weight)| Endpoint { weight, ..Endpoint::new(address, id.clone(), via.clone()) };
+        let target = |(&address, &weight)| Endpoint {
+            weight,
+            ..Endpoint::new(address, id.clone(), via.clone())
+        };
         Some(undrained.map(target).collect::<Vec<_>>())
     };
-    by_path.into_iter().filter_map(targets).filter(|targets| !targets.is_empty()).collect()
+    by_path
+        .into_iter()
+        .filter_map(targets)
+        .filter(|targets| !targets.is_empty())
+        .collect()
 }
 
 /// Scales the weights of one cluster's targets so that together they have `weight` in their group.
 pub(crate) fn distribute_weight(weight: u32, mut targets: Vec<Endpoint>) -> Vec<Endpoint> {
-    let total = targets.iter().fold(0_u64, |sum, target| sum.saturating_add(target.weight.into())).max(1);
+    let total = targets
+        .iter()
+        .fold(0_u64, |sum, target| {
+            sum.saturating_add(target.weight.into())
+        })
+        .max(1);
     for target in &mut targets {
         let scaled = (u64::from(weight) * SCALE).saturating_mul(target.weight.into()) / total;
         target.weight = u32::try_from(scaled).unwrap_or(u32::MAX).max(1);
@@ -106,7 +147,10 @@ pub(crate) fn distribute_weight(weight: u32, mut targets: Vec<Endpoint>) -> Vec<
 
 /// Divides the weights of a group by their greatest common divisor.
 pub(crate) fn reduce_weights(targets: &mut [Endpoint]) {
-    let divisor = targets.iter().fold(0, |divisor, target| gcd(divisor, target.weight)).max(1);
+    let divisor = targets
+        .iter()
+        .fold(0, |divisor, target| gcd(divisor, target.weight))
+        .max(1);
     for target in targets {
         target.weight = (target.weight / divisor).max(1);
     }
@@ -131,17 +175,29 @@ fn mtls(
     };
     let gateway = SpiffeId::gateway(domain)?;
     let expect = match &export.mtls {
-        _ if port.protocol == Protocol::Udp => {
-            valid(export.has_datagrams_from(&gateway).then_some(gateway).into_iter().collect())?
-        }
+        _ if port.protocol == Protocol::Udp => valid(
+            export
+                .has_datagrams_from(&gateway)
+                .then_some(gateway)
+                .into_iter()
+                .collect(),
+        )?,
         MtlsMode::Gateway => valid(BTreeSet::from([gateway]))?,
         MtlsMode::EndToEnd { identities } if identities.is_empty() => {
             ExpectedPeer::AnyOfNamespace(export.service.namespace.clone())
         }
         MtlsMode::EndToEnd { identities } => valid(identities.clone())?,
     };
-    let sni = ServicePortId { service: export.service.clone(), port: port.port }.subset_sni(subset);
-    Some(Via::Mtls { sni, trust_domain: domain.clone(), expect })
+    let sni = ServicePortId {
+        service: export.service.clone(),
+        port: port.port,
+    }
+    .subset_sni(subset);
+    Some(Via::Mtls {
+        sni,
+        trust_domain: domain.clone(),
+        expect,
+    })
 }
 
 #[cfg(test)]

@@ -67,7 +67,10 @@ impl VipView {
 
     /// Both families, with the federation's addresses.
     pub fn unmapped() -> Self {
-        Self { v4: Some(Family::Unmapped), v6: Some(Family::Unmapped) }
+        Self {
+            v4: Some(Family::Unmapped),
+            v6: Some(Family::Unmapped),
+        }
     }
 
     /// The addresses of `vip` in this cluster, IPv4 first.
@@ -86,12 +89,19 @@ impl VipView {
                 Ipv6Addr::from(u128::from(net.network()) | host)
             }
         });
-        v4.map(IpAddr::from).into_iter().chain(v6.map(IpAddr::from)).collect()
+        v4.map(IpAddr::from)
+            .into_iter()
+            .chain(v6.map(IpAddr::from))
+            .collect()
     }
 
     /// Whether the cluster uses the IP family of `address`.
     pub fn uses(&self, address: IpAddr) -> bool {
-        if address.is_ipv4() { self.v4.is_some() } else { self.v6.is_some() }
+        if address.is_ipv4() {
+            self.v4.is_some()
+        } else {
+            self.v6.is_some()
+        }
     }
 }
 
@@ -117,16 +127,30 @@ mod tests {
 
     fn addresses(families: &[IpFamily], blocks: &[&str]) -> Vec<String> {
         let blocks: Vec<IpNet> = blocks.iter().map(|b| b.parse().unwrap()).collect();
-        let vip = Vip { v4: "240.240.3.7".parse().unwrap(), v6: "fd69:7374:686d::307".parse().unwrap() };
-        VipView::new(families, &blocks).unwrap().addresses(&vip).iter().map(ToString::to_string).collect()
+        let vip = Vip {
+            v4: "240.240.3.7".parse().unwrap(),
+            v6: "fd69:7374:686d::307".parse().unwrap(),
+        };
+        VipView::new(families, &blocks)
+            .unwrap()
+            .addresses(&vip)
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     #[test]
     fn addresses_keep_host_bits_and_cover_only_used_families() {
         use IpFamily::{IPv4, IPv6};
-        assert_eq!(addresses(&[IPv4, IPv6], &[]), ["240.240.3.7", "fd69:7374:686d::307"]);
+        assert_eq!(
+            addresses(&[IPv4, IPv6], &[]),
+            ["240.240.3.7", "fd69:7374:686d::307"]
+        );
         assert_eq!(addresses(&[IPv4], &["127.241.0.0/16"]), ["127.241.3.7"]);
-        assert_eq!(addresses(&[IPv6, IPv4], &["fd00::/48"]), ["240.240.3.7", "fd00::307"]);
+        assert_eq!(
+            addresses(&[IPv6, IPv4], &["fd00::/48"]),
+            ["240.240.3.7", "fd00::307"]
+        );
         assert_eq!(addresses(&[IPv6], &[]), ["fd69:7374:686d::307"]);
     }
 
@@ -136,8 +160,14 @@ mod tests {
         let view = |families: &[IpFamily], blocks: &[IpNet]| VipView::new(families, blocks);
         assert_eq!(view(&[], &[]), Err(InvalidVipView::NoFamily));
         let v6 = net("fd00::/48");
-        assert_eq!(view(&[IpFamily::IPv4], &[v6]), Err(InvalidVipView::UnusedBlock(v6)));
+        assert_eq!(
+            view(&[IpFamily::IPv4], &[v6]),
+            Err(InvalidVipView::UnusedBlock(v6))
+        );
         let v4 = net("127.241.0.0/16");
-        assert_eq!(view(&[IpFamily::IPv4], &[v4, v4]), Err(InvalidVipView::SecondBlock(v4)));
+        assert_eq!(
+            view(&[IpFamily::IPv4], &[v4, v4]),
+            Err(InvalidVipView::SecondBlock(v4))
+        );
     }
 }

@@ -12,7 +12,8 @@ use crate::gateway::{GATEWAY_POD_LABEL, MANAGED_LABEL};
 use crate::options::PodOptions;
 use crate::resources::requirements;
 use crate::{
-    NotInjected, OTHER_SIDECARS, SIDECAR_LABEL, Settings, add_pull_secrets, array, field, object, texts,
+    NotInjected, OTHER_SIDECARS, SIDECAR_LABEL, Settings, add_pull_secrets, array, field, object,
+    texts,
 };
 
 /// Label of pods and namespaces: `ambient` adds the pods to ambient mode, `none` excludes them.
@@ -43,13 +44,23 @@ pub fn is_requested(labels: &Labels, reads_istio_label: bool) -> Option<bool> {
         "none" => Some(false),
         _ => None,
     };
-    mode(MODE_LABEL).or_else(|| if reads_istio_label { mode(ISTIO_MODE_LABEL) } else { None })
+    mode(MODE_LABEL).or_else(|| {
+        if reads_istio_label {
+            mode(ISTIO_MODE_LABEL)
+        } else {
+            None
+        }
+    })
 }
 
 /// Whether a pod has a sidecar of any mesh, or is a gateway.
 pub fn has_proxy<'a>(labels: &Labels, mut containers: impl Iterator<Item = &'a str>) -> bool {
-    [SIDECAR_LABEL, GATEWAY_POD_LABEL].iter().any(|label| labels.contains_key(*label))
-        || labels.get(MANAGED_LABEL.0).is_some_and(|manager| manager == MANAGED_LABEL.1)
+    [SIDECAR_LABEL, GATEWAY_POD_LABEL]
+        .iter()
+        .any(|label| labels.contains_key(*label))
+        || labels
+            .get(MANAGED_LABEL.0)
+            .is_some_and(|manager| manager == MANAGED_LABEL.1)
         || containers.any(|name| OTHER_SIDECARS.contains(&name))
 }
 
@@ -57,8 +68,17 @@ pub fn has_proxy<'a>(labels: &Labels, mut containers: impl Iterator<Item = &'a s
 ///
 /// # Errors
 /// If an annotation is invalid.
-pub fn add_wait_container(pod: &mut Value, image: &str, settings: &Settings) -> Result<(), NotInjected> {
-    let list = |name| field(pod, &["spec", name]).and_then(Value::as_array).into_iter().flatten();
+pub fn add_wait_container(
+    pod: &mut Value,
+    image: &str,
+    settings: &Settings,
+) -> Result<(), NotInjected> {
+    let list = |name| {
+        field(pod, &["spec", name])
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+    };
     let names = || {
         list("initContainers")
             .chain(list("containers"))
@@ -78,7 +98,10 @@ pub fn add_wait_container(pod: &mut Value, image: &str, settings: &Settings) -> 
         image: Some(image.into()),
         command: Some(vec!["isthmus-node".into(), "wait".into()]),
         // Requests that equal the limits keep a pod in the QoS class Guaranteed.
-        resources: Some(requirements([("cpu", "50m", "50m"), ("memory", "32Mi", "32Mi")])),
+        resources: Some(requirements([
+            ("cpu", "50m", "50m"),
+            ("memory", "32Mi", "32Mi"),
+        ])),
         security_context: Some(security_context(settings.user, None)),
         ..Default::default()
     };

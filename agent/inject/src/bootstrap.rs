@@ -88,7 +88,10 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
             "max_active_downstream_connections": MAX_CONNECTIONS,
         });
         let monitor = json!({ "name": "envoy.resource_monitors.global_downstream_max_connections", "typed_config": limit });
-        as_object(&mut more).insert("overload_manager".to_owned(), json!({ "resource_monitors": [monitor] }));
+        as_object(&mut more).insert(
+            "overload_manager".to_owned(),
+            json!({ "resource_monitors": [monitor] }),
+        );
     }
     // The agent must send the first configuration before Envoy is ready, however long that takes.
     let ads = json!({ "ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s" });
@@ -99,12 +102,19 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
     let metrics = if settings.telemetry {
         metrics::listener(&pod.scrape_targets)
     } else {
-        http_listener("metrics", METRICS_PORT, &manager(ADMIN, metrics::ALL_STATS, Vec::new()))
+        http_listener(
+            "metrics",
+            METRICS_PORT,
+            &manager(ADMIN, metrics::ALL_STATS, Vec::new()),
+        )
     };
     let mut listeners = status::listeners(pod, settings.telemetry);
     listeners.push(with_loopback(metrics, METRICS_PORT));
-    let admin =
-        if settings.telemetry { metrics::with_buffer_limit(admin_cluster()) } else { admin_cluster() };
+    let admin = if settings.telemetry {
+        metrics::with_buffer_limit(admin_cluster())
+    } else {
+        admin_cluster()
+    };
     let mut clusters = vec![agent_cluster(settings), admin];
     listeners.extend(probes::listeners(probes));
     clusters.extend(probes::clusters(probes).chain(metrics::clusters(&pod.scrape_targets)));
@@ -165,8 +175,10 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
         && let Some(flags) = bootstrap.pointer_mut("/layered_runtime/layers/0/static_layer")
     {
         // Envoy then removes the fragment before policies and routes see the path.
-        as_object(flags)
-            .insert("envoy.reloadable_features.http_reject_path_with_fragment".to_owned(), false.into());
+        as_object(flags).insert(
+            "envoy.reloadable_features.http_reject_path_with_fragment".to_owned(),
+            false.into(),
+        );
     }
     if settings.telemetry {
         telemetry::enable(&mut bootstrap, &pod.application);
@@ -175,7 +187,10 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
 }
 
 fn agent_cluster(settings: &Settings) -> Value {
-    let (host, port) = settings.agent.rsplit_once(':').unwrap_or((&settings.agent, ""));
+    let (host, port) = settings
+        .agent
+        .rsplit_once(':')
+        .unwrap_or((&settings.agent, ""));
     let port = port.parse().unwrap_or(15_012);
     let from_file = |name: &str| {
         json!({ "resource_api_version": "V3", "path_config_source": {
@@ -244,7 +259,11 @@ pub(crate) fn admin_cluster() -> Value {
 
 /// A connection manager that forwards requests for `path` to a cluster.
 fn manager(cluster: &str, path: &str, mut filters: Vec<Value>) -> Value {
-    filters.push(filter("envoy.filters.http.router", "router.v3.Router", json!({})));
+    filters.push(filter(
+        "envoy.filters.http.router",
+        "router.v3.Router",
+        json!({}),
+    ));
     json!({
         "@type": "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
         "stat_prefix": cluster,
@@ -259,7 +278,8 @@ fn manager(cluster: &str, path: &str, mut filters: Vec<Value>) -> Value {
 
 /// Listens on the address of the pod.
 fn http_listener(name: &str, port: u16, manager: &Value) -> Value {
-    let filter = json!({ "name": "envoy.filters.network.http_connection_manager", "typed_config": manager });
+    let filter =
+        json!({ "name": "envoy.filters.network.http_connection_manager", "typed_config": manager });
     json!({
         "name": name,
         "address": socket("$(POD_IP)", port),
@@ -270,7 +290,11 @@ fn http_listener(name: &str, port: u16, manager: &Value) -> Value {
 
 /// `kubectl port-forward` connects to loopback. Pods with only an IPv6 address have 127.0.0.1 too, whereas ::1 can be missing.
 fn with_loopback(listener: Value, port: u16) -> Value {
-    with(listener, "additional_addresses", json!([{ "address": socket("127.0.0.1", port) }]))
+    with(
+        listener,
+        "additional_addresses",
+        json!([{ "address": socket("127.0.0.1", port) }]),
+    )
 }
 
 fn filter(name: &str, message: &str, mut config: Value) -> Value {

@@ -83,7 +83,10 @@ table inet isthmus {{
 
 /// The rules for incoming connections that annotations exclude.
 pub(crate) fn inbound_exceptions(options: &PodOptions) -> String {
-    let PortSet { by_default, exceptions } = &options.inbound_ports;
+    let PortSet {
+        by_default,
+        exceptions,
+    } = &options.inbound_ports;
     if *by_default {
         except("tcp dport", exceptions.iter())
     } else {
@@ -94,9 +97,18 @@ pub(crate) fn inbound_exceptions(options: &PodOptions) -> String {
 /// The same for outgoing connections.
 pub(crate) fn outbound_exceptions(options: &PodOptions) -> String {
     let metadata = METADATA_SERVICE.parse().ok();
-    let addresses: BTreeSet<IpNet> = options.exclude_outbound_ips.iter().copied().chain(metadata).collect();
+    let addresses: BTreeSet<IpNet> = options
+        .exclude_outbound_ips
+        .iter()
+        .copied()
+        .chain(metadata)
+        .collect();
     let of = |ranges: &BTreeSet<IpNet>, is_ipv4: bool| -> Vec<IpNet> {
-        ranges.iter().filter(|range| range.addr().is_ipv4() == is_ipv4).copied().collect()
+        ranges
+            .iter()
+            .filter(|range| range.addr().is_ipv4() == is_ipv4)
+            .copied()
+            .collect()
     };
     let included = options.include_outbound_ips.iter().flat_map(|ranges| {
         [
@@ -119,7 +131,11 @@ pub(crate) fn outbound_exceptions(options: &PodOptions) -> String {
 /// `family`.
 fn only<T: Display>(field: &str, family: &str, values: impl Iterator<Item = T>) -> String {
     let rule = except(&format!("{field} !="), values);
-    if rule.is_empty() { format!("    {family} return\n") } else { rule }
+    if rule.is_empty() {
+        format!("    {family} return\n")
+    } else {
+        rule
+    }
 }
 
 /// A rule that excludes connections; empty without values.

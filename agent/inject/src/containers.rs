@@ -24,8 +24,14 @@ pub(crate) fn capture(image: &str, options: &PodOptions, user: ProxyUser) -> Con
         image: Some(image.into()),
         command: Some(vec!["nft".into()]),
         args: Some(vec![capture::rules(options, user.uid)]),
-        resources: Some(requirements([("cpu", "10m", "1"), ("memory", "16Mi", "64Mi")])),
-        security_context: Some(security_context(ProxyUser { uid: 0, gid: 0 }, Some("NET_ADMIN"))),
+        resources: Some(requirements([
+            ("cpu", "10m", "1"),
+            ("memory", "16Mi", "64Mi"),
+        ])),
+        security_context: Some(security_context(
+            ProxyUser { uid: 0, gid: 0 },
+            Some("NET_ADMIN"),
+        )),
         ..Default::default()
     }
 }
@@ -34,9 +40,19 @@ pub(crate) fn capture(image: &str, options: &PodOptions, user: ProxyUser) -> Con
 pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::Pod) -> Container {
     let is_gateway = pod.is_gateway;
     let field = |name: &str, path: &str| {
-        let field_ref = Some(v1::ObjectFieldSelector { field_path: path.into(), api_version: None });
-        let value_from = Some(v1::EnvVarSource { field_ref, ..Default::default() });
-        v1::EnvVar { name: name.into(), value: None, value_from }
+        let field_ref = Some(v1::ObjectFieldSelector {
+            field_path: path.into(),
+            api_version: None,
+        });
+        let value_from = Some(v1::EnvVarSource {
+            field_ref,
+            ..Default::default()
+        });
+        v1::EnvVar {
+            name: name.into(),
+            value: None,
+            value_from,
+        }
     };
     let mut env = vec![
         field("POD_NAME", "metadata.name"),
@@ -56,7 +72,11 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
         failure_threshold: Some(failures),
         ..Default::default()
     };
-    let started_port = if is_gateway { bootstrap::READY_PORT } else { capture::STARTED_PORT };
+    let started_port = if is_gateway {
+        bootstrap::READY_PORT
+    } else {
+        capture::STARTED_PORT
+    };
     let resources = if is_gateway {
         DefaultResources::default().of_gateway(&settings.resources, options)
     } else {
@@ -64,11 +84,20 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
     };
     let args: [&[&str]; _] = [
         &["--config-yaml", &bootstrap::render(settings, pod)],
-        &["--concurrency", &options.concurrency.map_or(CONCURRENCY, u8::from).to_string()],
+        &[
+            "--concurrency",
+            &options
+                .concurrency
+                .map_or(CONCURRENCY, u8::from)
+                .to_string(),
+        ],
         &["--disable-hot-restart"],
         // Only for connections that must end, such as those of revoked identities. The default is 10 minutes.
         &["--drain-time-s", "5"],
-        &["--log-level", options.log_level.as_deref().unwrap_or("warning")],
+        &[
+            "--log-level",
+            options.log_level.as_deref().unwrap_or("warning"),
+        ],
         // It warns about stable parts of the API that are marked as unfinished.
         &["--component-log-level", "misc:error"],
     ];
@@ -109,8 +138,14 @@ pub(crate) fn security_context(user: ProxyUser, capability: Option<&str>) -> Sec
         run_as_non_root: Some(user.uid != 0),
         read_only_root_filesystem: Some(true),
         allow_privilege_escalation: Some(false),
-        capabilities: Some(v1::Capabilities { drop: Some(vec!["ALL".into()]), add }),
-        seccomp_profile: Some(v1::SeccompProfile { type_: "RuntimeDefault".into(), ..Default::default() }),
+        capabilities: Some(v1::Capabilities {
+            drop: Some(vec!["ALL".into()]),
+            add,
+        }),
+        seccomp_profile: Some(v1::SeccompProfile {
+            type_: "RuntimeDefault".into(),
+            ..Default::default()
+        }),
         ..Default::default()
     }
 }
@@ -122,12 +157,28 @@ pub(crate) fn volume(settings: &Settings) -> Volume {
         audience: Some("isthmus-agent".into()),
         expiration_seconds: Some(3600),
     };
-    let ca = v1::ConfigMapProjection { name: settings.ca_config_map.clone(), ..Default::default() };
+    let ca = v1::ConfigMapProjection {
+        name: settings.ca_config_map.clone(),
+        ..Default::default()
+    };
     let sources = vec![
-        v1::VolumeProjection { service_account_token: Some(token), ..Default::default() },
-        v1::VolumeProjection { config_map: Some(ca), ..Default::default() },
+        v1::VolumeProjection {
+            service_account_token: Some(token),
+            ..Default::default()
+        },
+        v1::VolumeProjection {
+            config_map: Some(ca),
+            ..Default::default()
+        },
     ];
     // Readable by Envoy, which does not run as the pod's user.
-    let projected = v1::ProjectedVolumeSource { default_mode: Some(0o444), sources: Some(sources) };
-    Volume { name: VOLUME.into(), projected: Some(projected), ..Default::default() }
+    let projected = v1::ProjectedVolumeSource {
+        default_mode: Some(0o444),
+        sources: Some(sources),
+    };
+    Volume {
+        name: VOLUME.into(),
+        projected: Some(projected),
+        ..Default::default()
+    }
 }

@@ -17,8 +17,13 @@ pub struct Fields(pub Value);
 impl Fields {
     /// Removes the value at a JSON pointer. One of another type stays.
     pub fn take<T: DeserializeOwned>(&mut self, pointer: &str) -> Option<T> {
-        let field = self.0.pointer_mut(pointer).filter(|field| !field.is_null())?;
-        T::deserialize(&*field).ok().inspect(|_| *field = Value::Null)
+        let field = self
+            .0
+            .pointer_mut(pointer)
+            .filter(|field| !field.is_null())?;
+        T::deserialize(&*field)
+            .ok()
+            .inspect(|_| *field = Value::Null)
     }
 
     /// Removes the value at a JSON pointer if it is the expected one.
@@ -48,15 +53,20 @@ pub(crate) fn parse_yaml(text: &str) -> Option<Value> {
 }
 
 fn paths(value: &Value, path: &str) -> Vec<String> {
-    let path = path.get(..path.floor_char_boundary(MAX_PATH_BYTES)).unwrap_or_default();
+    let path = path
+        .get(..path.floor_char_boundary(MAX_PATH_BYTES))
+        .unwrap_or_default();
     match value {
         Value::Null => Vec::new(),
-        Value::Object(fields) => {
-            fields.iter().flat_map(|(name, field)| paths(field, &format!("{path}.{name}"))).collect()
-        }
-        Value::Array(items) => {
-            items.iter().zip(0..).flat_map(|(item, index)| paths(item, &format!("{path}[{index}]"))).collect()
-        }
+        Value::Object(fields) => fields
+            .iter()
+            .flat_map(|(name, field)| paths(field, &format!("{path}.{name}")))
+            .collect(),
+        Value::Array(items) => items
+            .iter()
+            .zip(0..)
+            .flat_map(|(item, index)| paths(item, &format!("{path}[{index}]")))
+            .collect(),
         _ => vec![path.trim_start_matches('.').to_owned()],
     }
 }
@@ -77,7 +87,13 @@ mod tests {
 
     #[test]
     fn aliases_cannot_multiply_a_document() {
-        let document = |aliases| format!("a: &a {}\nb: [{}]", "a".repeat(10_000), "*a,".repeat(aliases));
+        let document = |aliases| {
+            format!(
+                "a: &a {}\nb: [{}]",
+                "a".repeat(10_000),
+                "*a,".repeat(aliases)
+            )
+        };
         assert!(parse_yaml(&document(2)).is_some());
         assert_eq!(parse_yaml(&document(500)), None);
     }

@@ -11,8 +11,8 @@ use std::num::NonZeroU16;
 
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::{
-    Container, Lifecycle, LocalObjectReference, PodSecurityContext, PodSpec, PodTemplateSpec, ServiceAccount,
-    Sysctl,
+    Container, Lifecycle, LocalObjectReference, PodSecurityContext, PodSpec, PodTemplateSpec,
+    ServiceAccount, Sysctl,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
@@ -84,7 +84,11 @@ pub fn resource_name(gateway: &str) -> String {
 pub fn label_value(gateway: &str) -> String {
     let label = gateway.replace('=', "_");
     let is_valid = label.len() <= MAX_NAME && !label.contains([',', '/']);
-    if is_valid { label } else { resource_name(gateway) }
+    if is_valid {
+        label
+    } else {
+        resource_name(gateway)
+    }
 }
 
 impl GatewayPods {
@@ -92,14 +96,21 @@ impl GatewayPods {
     pub fn objects(&self, settings: &Settings) -> Vec<Value> {
         let mut metadata = self.metadata(self.deployment.clone());
         if self.parameters.replicas.is_some() {
-            metadata.annotations.get_or_insert_default().insert(FIXED_REPLICAS.into(), "true".into());
+            metadata
+                .annotations
+                .get_or_insert_default()
+                .insert(FIXED_REPLICAS.into(), "true".into());
         }
         let account = ServiceAccount {
             metadata: self.metadata(self.account.clone()),
             automount_service_account_token: Some(false),
             ..Default::default()
         };
-        let deployment = Deployment { metadata, spec: Some(self.deployment(settings)), status: None };
+        let deployment = Deployment {
+            metadata,
+            spec: Some(self.deployment(settings)),
+            status: None,
+        };
         [json!(account), json!(deployment)]
             .into_iter()
             .chain(self.services())
@@ -120,7 +131,11 @@ impl GatewayPods {
         let mut labels = self.labels.clone();
         labels.insert(MANAGED_LABEL.0.into(), MANAGED_LABEL.1.into());
         labels.extend(self.selector());
-        ObjectMeta { labels: Some(labels), annotations: Some(self.annotations.clone()), ..Default::default() }
+        ObjectMeta {
+            labels: Some(labels),
+            annotations: Some(self.annotations.clone()),
+            ..Default::default()
+        }
     }
 
     fn metadata(&self, name: String) -> ObjectMeta {
@@ -141,21 +156,36 @@ impl GatewayPods {
 
     fn deployment(&self, settings: &Settings) -> DeploymentSpec {
         let mut metadata = self.common_metadata();
-        metadata.labels.get_or_insert_default().insert("isthmus.dev/inject".into(), "disabled".into());
-        if settings.telemetry && scrape::targets(&self.annotations).is_some_and(|targets| targets.is_empty())
+        metadata
+            .labels
+            .get_or_insert_default()
+            .insert("isthmus.dev/inject".into(), "disabled".into());
+        if settings.telemetry
+            && scrape::targets(&self.annotations).is_some_and(|targets| targets.is_empty())
         {
-            metadata.annotations.get_or_insert_default().extend(scrape::annotations());
+            metadata
+                .annotations
+                .get_or_insert_default()
+                .extend(scrape::annotations());
         }
         let options = PodOptions::default();
         let envoy = Container {
-            resources: Some(self.parameters.resources.of_gateway(&settings.resources, &options)),
+            resources: Some(
+                self.parameters
+                    .resources
+                    .of_gateway(&settings.resources, &options),
+            ),
             ..envoy(settings, &options, settings.istio_semantics)
         };
         let mut node_selector = self.parameters.node_selector.clone().unwrap_or_default();
         node_selector.insert(OS_LABEL.into(), "linux".into());
-        let secrets = settings.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
+        let secrets = settings
+            .pull_secrets
+            .iter()
+            .map(|name| LocalObjectReference { name: name.clone() });
         let spec = PodSpec {
-            image_pull_secrets: Some(secrets.collect::<Vec<_>>()).filter(|secrets| !secrets.is_empty()),
+            image_pull_secrets: Some(secrets.collect::<Vec<_>>())
+                .filter(|secrets| !secrets.is_empty()),
             service_account_name: Some(self.account.clone()),
             node_selector: Some(node_selector),
             automount_service_account_token: Some(false),
@@ -171,22 +201,41 @@ impl GatewayPods {
         DeploymentSpec {
             replicas: (self.is_replicated() || self.parameters.replicas.is_some())
                 .then(|| self.replicas().into()),
-            selector: LabelSelector { match_labels: Some(self.selector()), match_expressions: None },
-            template: PodTemplateSpec { metadata: Some(metadata), spec: Some(spec) },
+            selector: LabelSelector {
+                match_labels: Some(self.selector()),
+                match_expressions: None,
+            },
+            template: PodTemplateSpec {
+                metadata: Some(metadata),
+                spec: Some(spec),
+            },
             ..Default::default()
         }
     }
 }
 
 fn envoy(settings: &Settings, options: &PodOptions, has_status_port: bool) -> Container {
-    let pod = bootstrap::Pod { is_gateway: true, has_status_port, ..bootstrap::Pod::default() };
-    let lifecycle = Some(Lifecycle { pre_stop: Some(drain::hook()), ..Default::default() });
-    Container { lifecycle, ..containers::proxy(settings, options, &pod) }
+    let pod = bootstrap::Pod {
+        is_gateway: true,
+        has_status_port,
+        ..bootstrap::Pod::default()
+    };
+    let lifecycle = Some(Lifecycle {
+        pre_stop: Some(drain::hook()),
+        ..Default::default()
+    });
+    Container {
+        lifecycle,
+        ..containers::proxy(settings, options, &pod)
+    }
 }
 
 /// Lets Envoy listen on ports below 1024 without a privilege.
 fn unprivileged_ports() -> Sysctl {
-    Sysctl { name: "net.ipv4.ip_unprivileged_port_start".into(), value: "0".into() }
+    Sysctl {
+        name: "net.ipv4.ip_unprivileged_port_start".into(),
+        value: "0".into(),
+    }
 }
 
 #[cfg(test)]

@@ -82,7 +82,10 @@ impl Settings {
     /// The settings for a namespace, which may prescribe a user.
     #[must_use]
     pub fn with_user(&self, user: Option<ProxyUser>) -> Self {
-        Self { user: user.unwrap_or_default(), ..self.clone() }
+        Self {
+            user: user.unwrap_or_default(),
+            ..self.clone()
+        }
     }
 }
 
@@ -131,7 +134,11 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     let mut annotations = texts(pod, "annotations");
     let mut translated = Annotations::new();
     if settings.istio_annotations {
-        let declines = |texts: &Annotations| texts.get(istio::INJECT).is_some_and(|value| value == "false");
+        let declines = |texts: &Annotations| {
+            texts
+                .get(istio::INJECT)
+                .is_some_and(|value| value == "false")
+        };
         if declines(&annotations) || declines(&texts(pod, "labels")) {
             return Err(NotInjected::Declined);
         }
@@ -153,10 +160,18 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     }
     check(pod, settings.user)?;
     let has_status_port = has_status_port(pod, settings);
-    let mut scrape_targets = if settings.telemetry { scrape::targets(&annotations) } else { None };
+    let mut scrape_targets = if settings.telemetry {
+        scrape::targets(&annotations)
+    } else {
+        None
+    };
     // Annotations that name the status port lead to the proxy already.
-    scrape_targets.take_if(|all| has_status_port && all.iter().any(|it| it.port == bootstrap::STATUS_PORT));
-    let scrape = scrape_targets.as_ref().map(|_| scrape::annotations()).unwrap_or_default();
+    scrape_targets
+        .take_if(|all| has_status_port && all.iter().any(|it| it.port == bootstrap::STATUS_PORT));
+    let scrape = scrape_targets
+        .as_ref()
+        .map(|_| scrape::annotations())
+        .unwrap_or_default();
     let for_bootstrap = bootstrap::Pod {
         is_gateway: false,
         has_status_port,
@@ -166,18 +181,28 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     };
     // The pod stays JSON, because the typed Pod drops fields that k8s-openapi does not know.
     let spec = object(pod, "spec");
-    let capture =
-        settings.capture_image.as_ref().map(|image| containers::capture(image, &options, settings.user));
+    let capture = settings
+        .capture_image
+        .as_ref()
+        .map(|image| containers::capture(image, &options, settings.user));
     let mut proxy = json!(containers::proxy(settings, &options, &for_bootstrap));
     array(as_object(&mut proxy), "volumeMounts").extend(options.mounts.clone());
     // First, so that other init containers can use the network.
-    array(spec, "initContainers")
-        .splice(0..0, capture.map(|capture| json!(capture)).into_iter().chain([proxy]));
+    array(spec, "initContainers").splice(
+        0..0,
+        capture
+            .map(|capture| json!(capture))
+            .into_iter()
+            .chain([proxy]),
+    );
     add_volumes(spec, settings, &options);
     let metadata = object_value(pod, "metadata");
     object(metadata, "labels").insert(SIDECAR_LABEL.to_owned(), json!("envoy"));
     // The agent reads only our names.
-    let version = settings.version.clone().map(|version| (VERSION_ANNOTATION.to_owned(), version));
+    let version = settings
+        .version
+        .clone()
+        .map(|version| (VERSION_ANNOTATION.to_owned(), version));
     for (annotation, value) in translated.into_iter().chain(scrape).chain(version) {
         object(metadata, "annotations").insert(annotation, value.into());
     }
@@ -186,9 +211,18 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
 
 /// Whether the proxy listens on Istio's status port. It leaves the port to a container that declares it, and to the node.
 fn has_status_port(pod: &Value, settings: &Settings) -> bool {
-    let list = |name| field(pod, &["spec", name]).and_then(Value::as_array).into_iter().flatten();
-    let others = list("initContainers").chain(list("containers")).filter(|it| it["name"] != "istio-proxy");
-    let mut ports = others.filter_map(|container| container["ports"].as_array()).flatten();
+    let list = |name| {
+        field(pod, &["spec", name])
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+    };
+    let others = list("initContainers")
+        .chain(list("containers"))
+        .filter(|it| it["name"] != "istio-proxy");
+    let mut ports = others
+        .filter_map(|container| container["ports"].as_array())
+        .flatten();
     settings.istio_semantics
         && field(pod, &["spec", "hostNetwork"]) != Some(&Value::Bool(true))
         && !ports.any(|port| port["containerPort"] == bootstrap::STATUS_PORT)
@@ -196,8 +230,11 @@ fn has_status_port(pod: &Value, settings: &Settings) -> bool {
 
 /// Adds the volumes and pull secrets that the proxy needs.
 fn add_volumes(spec: &mut Map<String, Value>, settings: &Settings, options: &PodOptions) {
-    array(spec, "volumes")
-        .extend([json!(containers::volume(settings))].into_iter().chain(options.volumes.clone()));
+    array(spec, "volumes").extend(
+        [json!(containers::volume(settings))]
+            .into_iter()
+            .chain(options.volumes.clone()),
+    );
     add_pull_secrets(spec, settings);
 }
 
@@ -224,9 +261,17 @@ fn check(pod: &Value, ProxyUser { uid, .. }: ProxyUser) -> Result<(), NotInjecte
     if field(pod, &["spec", "hostNetwork"]) == Some(&Value::Bool(true)) {
         return Err(NotInjected::HostNetwork);
     }
-    let list = |name| field(pod, &["spec", name]).and_then(Value::as_array).into_iter().flatten();
+    let list = |name| {
+        field(pod, &["spec", name])
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+    };
     let name = |container: &Value| {
-        field(container, &["name"]).and_then(Value::as_str).unwrap_or_default().to_owned()
+        field(container, &["name"])
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned()
     };
     let user = |of: &Value| field(of, &["securityContext", "runAsUser"]).and_then(Value::as_u64);
     let user_of_pod = field(pod, &["spec"]).and_then(user);
@@ -248,8 +293,13 @@ fn check(pod: &Value, ProxyUser { uid, .. }: ProxyUser) -> Result<(), NotInjecte
 
 /// The labels or annotations of a pod.
 pub fn texts(pod: &Value, field_name: &str) -> Annotations {
-    let values = field(pod, &["metadata", field_name]).and_then(Value::as_object).into_iter().flatten();
-    values.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect()
+    let values = field(pod, &["metadata", field_name])
+        .and_then(Value::as_object)
+        .into_iter()
+        .flatten();
+    values
+        .filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())))
+        .collect()
 }
 
 /// The value at a path of keys.

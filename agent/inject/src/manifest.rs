@@ -25,23 +25,46 @@ pub fn inject_manifest(
     settings: &Settings,
     users: &BTreeMap<String, ProxyUser>,
 ) -> Vec<Injection> {
-    let text = |path: &[&str]| field(document, path).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let text = |path: &[&str]| {
+        field(document, path)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned()
+    };
     let (kind, name) = (text(&["kind"]), text(&["metadata", "name"]));
     let user = users.get(&text(&["metadata", "namespace"])).copied();
     let template = match kind.as_str() {
         "List" => {
-            let items = document.get_mut("items").and_then(Value::as_array_mut).into_iter().flatten();
-            return items.flat_map(|item| inject_manifest(item, settings, users)).collect();
+            let items = document
+                .get_mut("items")
+                .and_then(Value::as_array_mut)
+                .into_iter()
+                .flatten();
+            return items
+                .flat_map(|item| inject_manifest(item, settings, users))
+                .collect();
         }
         "Pod" => Some(document),
         "CronJob" => document.pointer_mut("/spec/jobTemplate/spec/template"),
-        "Deployment" | "StatefulSet" | "DaemonSet" | "ReplicaSet" | "ReplicationController" | "Job" => {
-            document.pointer_mut("/spec/template")
-        }
+        "Deployment"
+        | "StatefulSet"
+        | "DaemonSet"
+        | "ReplicaSet"
+        | "ReplicationController"
+        | "Job" => document.pointer_mut("/spec/template"),
         _ => None,
     };
-    let wants =
-        |pod: &&mut Value| field(pod, &["metadata", "labels", INJECT_LABEL]) != Some(&json!("disabled"));
-    let result = template.filter(wants).map(|pod| inject(pod, &settings.with_user(user)));
-    result.map(|result| Injection { object: format!("{kind} {name}"), result }).into_iter().collect()
+    let wants = |pod: &&mut Value| {
+        field(pod, &["metadata", "labels", INJECT_LABEL]) != Some(&json!("disabled"))
+    };
+    let result = template
+        .filter(wants)
+        .map(|pod| inject(pod, &settings.with_user(user)));
+    result
+        .map(|result| Injection {
+            object: format!("{kind} {name}"),
+            result,
+        })
+        .into_iter()
+        .collect()
 }

@@ -12,25 +12,37 @@ use crate::{ProxyUser, capture, containers, field, texts};
 /// # Errors
 /// If an annotation is invalid. The webhook rejects such a pod, but its author can change the annotation later.
 pub fn awaited_rules(pod: &Value) -> Option<Result<String, InvalidAnnotation>> {
-    let list = |path: &[&str]| field(pod, path).and_then(Value::as_array).into_iter().flatten();
-    let named = |name| move |container: &&Value| field(container, &["name"]).is_some_and(|text| text == name);
+    let list = |path: &[&str]| {
+        field(pod, path)
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+    };
+    let named = |name| {
+        move |container: &&Value| field(container, &["name"]).is_some_and(|text| text == name)
+    };
     let containers = || list(&["spec", "initContainers"]);
     let expects_node = containers().any(|container| named(containers::PROXY)(&container))
         && !containers().any(|container| named(containers::CAPTURE)(&container));
     // The rules would affect the whole node.
     let on_host = field(pod, &["spec", "hostNetwork"]) == Some(&Value::Bool(true));
-    let has_ended =
-        field(pod, &["status", "phase"]).is_some_and(|phase| phase == "Succeeded" || phase == "Failed");
+    let has_ended = field(pod, &["status", "phase"])
+        .is_some_and(|phase| phase == "Succeeded" || phase == "Failed");
     let started = list(&["status", "initContainerStatuses"])
         .find(named(containers::PROXY))
         .is_some_and(|status| field(status, &["started"]) == Some(&Value::Bool(true)));
     // Unlike annotations, the user of a container cannot change.
-    let uid = containers().find(named(containers::PROXY)).and_then(|proxy| {
-        u32::try_from(field(proxy, &["securityContext", "runAsUser"])?.as_u64()?).ok().filter(|uid| *uid != 0)
-    });
+    let uid = containers()
+        .find(named(containers::PROXY))
+        .and_then(|proxy| {
+            u32::try_from(field(proxy, &["securityContext", "runAsUser"])?.as_u64()?)
+                .ok()
+                .filter(|uid| *uid != 0)
+        });
     let uid = uid.unwrap_or_else(|| ProxyUser::default().uid);
-    (expects_node && !on_host && !has_ended && !started)
-        .then(|| PodOptions::parse(&texts(pod, "annotations")).map(|options| capture::rules(&options, uid)))
+    (expects_node && !on_host && !has_ended && !started).then(|| {
+        PodOptions::parse(&texts(pod, "annotations")).map(|options| capture::rules(&options, uid))
+    })
 }
 
 #[cfg(test)]
@@ -42,17 +54,27 @@ mod tests {
     #[test]
     fn only_pods_that_wait_for_the_node_get_rules() {
         let waits = |containers: &[&str], host_network: bool, status: Value| {
-            let containers: Vec<_> = containers.iter().map(|name| json!({ "name": name })).collect();
+            let containers: Vec<_> = containers
+                .iter()
+                .map(|name| json!({ "name": name }))
+                .collect();
             let spec = json!({ "initContainers": containers, "hostNetwork": host_network });
             awaited_rules(&json!({ "spec": spec, "status": status })).is_some()
         };
-        let started =
-            |started| json!({ "initContainerStatuses": [{ "name": "isthmus-proxy", "started": started }] });
+        let started = |started| json!({ "initContainerStatuses": [{ "name": "isthmus-proxy", "started": started }] });
         assert!(waits(&["isthmus-proxy", "migrate"], false, Value::Null));
         assert!(waits(&["isthmus-proxy"], false, started(false)));
         assert!(!waits(&["isthmus-proxy"], false, started(true)));
-        assert!(!waits(&["isthmus-proxy"], false, json!({ "phase": "Succeeded" })));
-        assert!(!waits(&["isthmus-capture", "isthmus-proxy"], false, Value::Null));
+        assert!(!waits(
+            &["isthmus-proxy"],
+            false,
+            json!({ "phase": "Succeeded" })
+        ));
+        assert!(!waits(
+            &["isthmus-capture", "isthmus-proxy"],
+            false,
+            Value::Null
+        ));
         assert!(!waits(&["migrate"], false, Value::Null));
         assert!(!waits(&["isthmus-proxy"], true, Value::Null));
     }

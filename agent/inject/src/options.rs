@@ -86,7 +86,10 @@ impl PodOptions {
                         .map(|value| (name, value)),
                 )
             };
-            [quantity("cpu", cpu), quantity("memory", memory)].into_iter().flatten().collect::<Result<_, _>>()
+            [quantity("cpu", cpu), quantity("memory", memory)]
+                .into_iter()
+                .flatten()
+                .collect::<Result<_, _>>()
         };
         Ok(Self {
             exclude_outbound_ports: ports(annotations, EXCLUDE_OUTBOUND_PORTS)?.unwrap_or_default(),
@@ -108,8 +111,14 @@ impl PodOptions {
 pub fn inbound_ports(annotations: &Annotations) -> Result<PortSet, InvalidAnnotation> {
     let excluded = ports(annotations, EXCLUDE_INBOUND_PORTS)?.unwrap_or_default();
     Ok(match ports(annotations, INCLUDE_INBOUND_PORTS)? {
-        None => PortSet { by_default: true, exceptions: excluded },
-        Some(included) => PortSet { by_default: false, exceptions: &included - &excluded },
+        None => PortSet {
+            by_default: true,
+            exceptions: excluded,
+        },
+        Some(included) => PortSet {
+            by_default: false,
+            exceptions: &included - &excluded,
+        },
     })
 }
 
@@ -123,7 +132,13 @@ fn ports(
 
 fn users(annotations: &Annotations) -> Result<BTreeSet<u32>, InvalidAnnotation> {
     let user = |text: &str| text.parse().ok();
-    Ok(list(annotations, EXCLUDE_OUTBOUND_USERS, "a numeric user id", user)?.unwrap_or_default())
+    Ok(list(
+        annotations,
+        EXCLUDE_OUTBOUND_USERS,
+        "a numeric user id",
+        user,
+    )?
+    .unwrap_or_default())
 }
 
 fn ranges(
@@ -131,7 +146,11 @@ fn ranges(
     annotation: &'static str,
 ) -> Result<Option<BTreeSet<IpNet>>, InvalidAnnotation> {
     // An address without a prefix length is a range of one address.
-    let range = |text: &str| text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from));
+    let range = |text: &str| {
+        text.parse()
+            .ok()
+            .or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
+    };
     list(annotations, annotation, "an address range", range)
 }
 
@@ -142,10 +161,17 @@ fn list<T: Ord>(
     expected: &'static str,
     parse: impl Fn(&str) -> Option<T>,
 ) -> Result<Option<BTreeSet<T>>, InvalidAnnotation> {
-    let Some(text) = annotations.get(annotation).map(|text| text.trim()).filter(|text| *text != "*") else {
+    let Some(text) = annotations
+        .get(annotation)
+        .map(|text| text.trim())
+        .filter(|text| *text != "*")
+    else {
         return Ok(None);
     };
-    let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
+    let items = text
+        .split(',')
+        .map(str::trim)
+        .filter(|item| !item.is_empty());
     items
         .map(|item| parse(item).ok_or_else(|| invalid(annotation, item, expected)))
         .collect::<Result<_, _>>()
@@ -172,6 +198,14 @@ pub(crate) fn amount(quantity: &str) -> Option<f64> {
         .map(|value| value * factor)
 }
 
-pub(crate) fn invalid(annotation: &'static str, value: &str, expected: &'static str) -> InvalidAnnotation {
-    InvalidAnnotation { annotation, value: value.chars().take(64).collect(), expected }
+pub(crate) fn invalid(
+    annotation: &'static str,
+    value: &str,
+    expected: &'static str,
+) -> InvalidAnnotation {
+    InvalidAnnotation {
+        annotation,
+        value: value.chars().take(64).collect(),
+        expected,
+    }
 }

@@ -45,7 +45,9 @@ pub enum Check {
 pub(crate) fn redirect(pod: &mut Value) -> Vec<Probe> {
     let mut probes = Vec::new();
     for list in ["initContainers", "containers"] {
-        let containers = pod.pointer_mut(&format!("/spec/{list}")).and_then(Value::as_array_mut);
+        let containers = pod
+            .pointer_mut(&format!("/spec/{list}"))
+            .and_then(Value::as_array_mut);
         for container in containers.into_iter().flatten() {
             let ports = field(container, &["ports"]).cloned().unwrap_or_default();
             let handlers = [
@@ -67,20 +69,30 @@ pub(crate) fn redirect(pod: &mut Value) -> Vec<Probe> {
 
 fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Vec<Probe>) {
     let kinds = ["httpGet", "tcpSocket", "grpc"];
-    let Some((kind, action)) = kinds.iter().find_map(|kind| Some((*kind, handler.get(*kind)?.clone())))
+    let Some((kind, action)) = kinds
+        .iter()
+        .find_map(|kind| Some((*kind, handler.get(*kind)?.clone())))
     else {
         return;
     };
     // With a host, the probe is for another machine.
-    if field(&action, &["host"]).and_then(Value::as_str).is_some_and(|host| !host.is_empty()) {
+    if field(&action, &["host"])
+        .and_then(Value::as_str)
+        .is_some_and(|host| !host.is_empty())
+    {
         return;
     }
-    let Some(target) = resolve(field(&action, &["port"]), ports) else { return };
+    let Some(target) = resolve(field(&action, &["port"]), ports) else {
+        return;
+    };
     let text = |name| field(&action, &[name]).and_then(Value::as_str);
     let check = match kind {
         "httpGet" => {
             let path = text("path").unwrap_or_default().to_owned();
-            Check::Http { path, tls: text("scheme") == Some("HTTPS") }
+            Check::Http {
+                path,
+                tls: text("scheme") == Some("HTTPS"),
+            }
         }
         "grpc" => Check::Grpc,
         _ => Check::Tcp {
@@ -92,8 +104,16 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
         },
     };
     let probe = Probe { target, check };
-    let index = probes.iter().position(|known| *known == probe).unwrap_or(probes.len());
-    let Some(port) = u16::try_from(index).ok().filter(|index| *index < MAX_PROBES) else { return };
+    let index = probes
+        .iter()
+        .position(|known| *known == probe)
+        .unwrap_or(probes.len());
+    let Some(port) = u16::try_from(index)
+        .ok()
+        .filter(|index| *index < MAX_PROBES)
+    else {
+        return;
+    };
     let port = FIRST_PORT + port;
     if matches!(probe.check, Check::Tcp { .. }) {
         handler.remove(kind);
@@ -108,7 +128,11 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
 }
 
 pub(crate) fn http_get(path: &str, port: u16) -> HTTPGetAction {
-    HTTPGetAction { path: Some(path.into()), port: IntOrString::Int(port.into()), ..Default::default() }
+    HTTPGetAction {
+        path: Some(path.into()),
+        port: IntOrString::Int(port.into()),
+        ..Default::default()
+    }
 }
 
 /// A port number, or that of a named port of the container.
@@ -116,8 +140,12 @@ fn resolve(port: Option<&Value>, ports: &Value) -> Option<u16> {
     let number = |value: &Value| value.as_u64().and_then(|port| u16::try_from(port).ok());
     match port? {
         Value::String(name) => {
-            let has_name = |port: &&Value| field(port, &["name"]).and_then(Value::as_str) == Some(name);
-            number(field(ports.as_array()?.iter().find(has_name)?, &["containerPort"])?)
+            let has_name =
+                |port: &&Value| field(port, &["name"]).and_then(Value::as_str) == Some(name);
+            number(field(
+                ports.as_array()?.iter().find(has_name)?,
+                &["containerPort"],
+            )?)
         }
         port => number(port),
     }

@@ -45,7 +45,9 @@ impl TryFrom<Value> for Quantity {
 
     /// YAML reads `cpu: 2` as a number.
     fn try_from(value: Value) -> Result<Self, String> {
-        let text = value.as_str().map_or_else(|| value.to_string(), String::from);
+        let text = value
+            .as_str()
+            .map_or_else(|| value.to_string(), String::from);
         match amount(&text) {
             Some(_) => Ok(Self(text)),
             None => Err(format!("{text:?} is not a quantity like 100m or 128Mi")),
@@ -70,11 +72,22 @@ impl DefaultResources {
         let cpu = replace(("cpu", "0", "2"), Some(cpu_request), None);
         let defaults = [
             replace(cpu, text(&requests.cpu), text(&limits.cpu)),
-            replace(("memory", "48Mi", "512Mi"), text(&requests.memory), text(&limits.memory)),
+            replace(
+                ("memory", "48Mi", "512Mi"),
+                text(&requests.memory),
+                text(&limits.memory),
+            ),
         ];
         requirements(defaults.map(|default| {
-            let (request, limit) = (options.requests.get(default.0), options.limits.get(default.0));
-            replace(default, request.map(String::as_str), limit.map(String::as_str))
+            let (request, limit) = (
+                options.requests.get(default.0),
+                options.limits.get(default.0),
+            );
+            replace(
+                default,
+                request.map(String::as_str),
+                limit.map(String::as_str),
+            )
         }))
     }
 }
@@ -91,9 +104,17 @@ fn replace<'a>(
 ) -> Requirement<'a> {
     let (name, default_request, default_limit) = default;
     let exceeds = |request, limit| amount(request) > amount(limit);
-    let default_request = limit.filter(|limit| exceeds(default_request, limit)).unwrap_or(default_request);
-    let default_limit = request.filter(|request| exceeds(request, default_limit)).unwrap_or(default_limit);
-    (name, request.unwrap_or(default_request), limit.unwrap_or(default_limit))
+    let default_request = limit
+        .filter(|limit| exceeds(default_request, limit))
+        .unwrap_or(default_request);
+    let default_limit = request
+        .filter(|request| exceeds(request, default_limit))
+        .unwrap_or(default_limit);
+    (
+        name,
+        request.unwrap_or(default_request),
+        limit.unwrap_or(default_limit),
+    )
 }
 
 /// Requests and limits are always set, because the quota of a namespace can require them.
@@ -103,5 +124,9 @@ pub(crate) fn requirements(all: [Requirement<'_>; 2]) -> ResourceRequirements {
         requests.insert(name.into(), resource::Quantity(request.into()));
         limits.insert(name.into(), resource::Quantity(limit.into()));
     }
-    ResourceRequirements { requests: Some(requests), limits: Some(limits), claims: None }
+    ResourceRequirements {
+        requests: Some(requests),
+        limits: Some(limits),
+        claims: None,
+    }
 }

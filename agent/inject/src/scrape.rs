@@ -26,8 +26,11 @@ pub struct ScrapeTarget {
 
 /// The annotations that make Prometheus scrape the proxy.
 pub(crate) fn annotations() -> Annotations {
-    let values =
-        [(SCRAPE_KEY, "true".to_owned()), (PORT_KEY, METRICS_PORT.to_string()), (PATH_KEY, PATH.to_owned())];
+    let values = [
+        (SCRAPE_KEY, "true".to_owned()),
+        (PORT_KEY, METRICS_PORT.to_string()),
+        (PATH_KEY, PATH.to_owned()),
+    ];
     values.map(|(key, value)| (key.to_owned(), value)).into()
 }
 
@@ -36,13 +39,21 @@ pub(crate) fn targets(annotations: &Annotations) -> Option<Vec<ScrapeTarget>> {
     let get = |key: &str| annotations.get(key).map(|value| value.trim());
     let is_off = |key| get(key).is_some_and(|value| value.eq_ignore_ascii_case("false"));
     let has_tls = get("prometheus.io/scheme").is_some_and(|scheme| scheme != "http");
-    if has_tls || [MERGE_METRICS, "prometheus.istio.io/merge-metrics"].into_iter().any(is_off) {
+    if has_tls
+        || [MERGE_METRICS, "prometheus.istio.io/merge-metrics"]
+            .into_iter()
+            .any(is_off)
+    {
         return None;
     }
     let targets = match (get(SCRAPE_KEY), get(TARGETS_KEY)) {
         (None | Some("true"), Some(list)) => {
-            let entries = list.split(',').map(|entry| entry.split_once(':').unwrap_or((entry, "")));
-            entries.map(|(port, path)| target(port, path)).collect::<Option<_>>()?
+            let entries = list
+                .split(',')
+                .map(|entry| entry.split_once(':').unwrap_or((entry, "")));
+            entries
+                .map(|(port, path)| target(port, path))
+                .collect::<Option<_>>()?
         }
         // Without a port, Prometheus scrapes all ports of the pod.
         (Some("true"), None) => vec![target(get(PORT_KEY)?, get(PATH_KEY).unwrap_or_default())?],
@@ -54,12 +65,18 @@ pub(crate) fn targets(annotations: &Annotations) -> Option<Vec<ScrapeTarget>> {
 
 fn target(port: &str, path: &str) -> Option<ScrapeTarget> {
     // The copy of a pod with a sidecar has the port of the proxy.
-    let port = port.trim().parse().ok().filter(|port| ![0, READY_PORT, METRICS_PORT].contains(port))?;
+    let port = port
+        .trim()
+        .parse()
+        .ok()
+        .filter(|port| ![0, READY_PORT, METRICS_PORT].contains(port))?;
     let path = match path.trim() {
         "" => PATH.to_owned(),
         path => format!("/{}", path.strip_prefix('/').unwrap_or(path)),
     };
-    path.bytes().all(|byte| byte.is_ascii_graphic()).then_some(ScrapeTarget { port, path })
+    path.bytes()
+        .all(|byte| byte.is_ascii_graphic())
+        .then_some(ScrapeTarget { port, path })
 }
 
 #[cfg(test)]
@@ -74,11 +91,20 @@ mod tests {
         for (annotations, expected) in [
             (vec![], Some("")),
             (scraped(&[]), Some("80/metrics")),
-            (scraped(&[(PATH_KEY, "actuator/prometheus ")]), Some("80/actuator/prometheus")),
-            (scraped(&[(TARGETS_KEY, "81:/a, 82")]), Some("81/a 82/metrics")),
+            (
+                scraped(&[(PATH_KEY, "actuator/prometheus ")]),
+                Some("80/actuator/prometheus"),
+            ),
+            (
+                scraped(&[(TARGETS_KEY, "81:/a, 82")]),
+                Some("81/a 82/metrics"),
+            ),
             (scraped(&[(TARGETS_KEY, "81,x")]), None),
             (scraped(&[(MERGE_METRICS, "False")]), None),
-            (scraped(&[("prometheus.istio.io/merge-metrics", "false")]), None),
+            (
+                scraped(&[("prometheus.istio.io/merge-metrics", "false")]),
+                None,
+            ),
             (scraped(&[("prometheus.io/scheme", "https")]), None),
             (scraped(&[(PATH_KEY, "/a\nb")]), None),
             (scraped(&[(PORT_KEY, "15090")]), None),
@@ -86,15 +112,21 @@ mod tests {
             (vec![(SCRAPE_KEY, "true")], None),
             (vec![(PORT_KEY, "80")], None),
         ] {
-            let map =
-                annotations.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+            let map = annotations
+                .iter()
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+                .collect();
             let text = |all: Vec<ScrapeTarget>| {
                 all.iter()
                     .map(|ScrapeTarget { port, path }| format!("{port}{path}"))
                     .collect::<Vec<_>>()
                     .join(" ")
             };
-            assert_eq!(targets(&map).map(text).as_deref(), expected, "{annotations:?}");
+            assert_eq!(
+                targets(&map).map(text).as_deref(),
+                expected,
+                "{annotations:?}"
+            );
         }
     }
 }

@@ -1,4 +1,8 @@
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a test fails by panicking"
+)]
 
 use super::*;
 
@@ -22,12 +26,27 @@ pub(crate) fn settings() -> Settings {
 
 #[test]
 fn status_port_stays_free_for_an_application_unless_the_semantics_are_those_of_istio() {
-    for (istio_semantics, port, expected) in [(false, 80, false), (true, 80, true), (true, 15_020, false)] {
-        let mut pod =
-            json!({ "spec": { "containers": [{ "name": "app", "ports": [{ "containerPort": port }] }] } });
-        inject(&mut pod, &Settings { istio_semantics, istio_annotations: true, ..settings() }).unwrap();
-        let bootstrap = pod["spec"]["initContainers"][1]["args"][1].as_str().unwrap();
-        assert_eq!(bootstrap.contains(r#""port_value":15020"#), expected, "{istio_semantics} {port}");
+    for (istio_semantics, port, expected) in
+        [(false, 80, false), (true, 80, true), (true, 15_020, false)]
+    {
+        let mut pod = json!({ "spec": { "containers": [{ "name": "app", "ports": [{ "containerPort": port }] }] } });
+        inject(
+            &mut pod,
+            &Settings {
+                istio_semantics,
+                istio_annotations: true,
+                ..settings()
+            },
+        )
+        .unwrap();
+        let bootstrap = pod["spec"]["initContainers"][1]["args"][1]
+            .as_str()
+            .unwrap();
+        assert_eq!(
+            bootstrap.contains(r#""port_value":15020"#),
+            expected,
+            "{istio_semantics} {port}"
+        );
     }
 }
 
@@ -60,11 +79,15 @@ fn pod() -> Value {
 
 #[test]
 fn ambient_pod_waits_for_its_rules_unless_it_has_a_sidecar() {
-    let mut pod = json!({"spec": {"initContainers": [{"name": "migrate"}], "containers": [{"name": "app"}]}});
+    let mut pod =
+        json!({"spec": {"initContainers": [{"name": "migrate"}], "containers": [{"name": "app"}]}});
     let mut with_sidecar = pod.clone();
     inject(&mut with_sidecar, &settings()).unwrap();
     ambient::add_wait_container(&mut pod, "isthmus", &settings()).unwrap();
-    assert_eq!(pod["spec"]["initContainers"][0]["name"], ambient::WAIT_CONTAINER);
+    assert_eq!(
+        pod["spec"]["initContainers"][0]["name"],
+        ambient::WAIT_CONTAINER
+    );
     for before in [pod, with_sidecar, json!({"spec": {"hostNetwork": true}})] {
         let mut after = before.clone();
         ambient::add_wait_container(&mut after, "isthmus", &settings()).unwrap();
@@ -96,7 +119,10 @@ fn rules_exclude_what_the_annotations_say() {
 }
 
 fn rules(pod: &Value) -> String {
-    capture::rules(&PodOptions::parse(&texts(pod, "annotations")).unwrap(), 1337)
+    capture::rules(
+        &PodOptions::parse(&texts(pod, "annotations")).unwrap(),
+        1337,
+    )
 }
 
 #[test]
@@ -110,10 +136,16 @@ fn annotations_of_istio_mean_the_same_as_ours() {
         "sidecar.istio.io/proxyCPULimit": "5m",
         "proxy.istio.io/config": "holdApplicationUntilProxyStarts: true",
     } } });
-    let settings = Settings { istio_annotations: true, ..settings() };
+    let settings = Settings {
+        istio_annotations: true,
+        ..settings()
+    };
     let mut pod = istio.clone();
     inject(&mut pod, &settings).unwrap();
-    assert_eq!(pod["metadata"]["annotations"]["isthmus.dev/include-inbound-ports"], "8080");
+    assert_eq!(
+        pod["metadata"]["annotations"]["isthmus.dev/include-inbound-ports"],
+        "8080"
+    );
     let resources = json!({
         "requests": { "cpu": "5m", "memory": "1Gi" }, "limits": { "cpu": "5m", "memory": "1Gi" },
     });
@@ -121,9 +153,13 @@ fn annotations_of_istio_mean_the_same_as_ours() {
     insta::assert_snapshot!(rules(&pod));
 
     let mut invalid = istio;
-    invalid["metadata"]["annotations"]["traffic.sidecar.istio.io/includeInboundPorts"] = json!("http");
+    invalid["metadata"]["annotations"]["traffic.sidecar.istio.io/includeInboundPorts"] =
+        json!("http");
     let error = inject(&mut invalid, &settings).unwrap_err().to_string();
-    assert!(error.contains("traffic.sidecar.istio.io/includeInboundPorts: \"http\""), "{error}");
+    assert!(
+        error.contains("traffic.sidecar.istio.io/includeInboundPorts: \"http\""),
+        "{error}"
+    );
     let mut declines = json!({ "metadata": { "labels": { "sidecar.istio.io/inject": "false" } } });
     assert_eq!(inject(&mut declines, &settings), Err(NotInjected::Declined));
 }
@@ -134,7 +170,10 @@ fn bootstrap_configuration() {
     assert_eq!(probes.len(), 4, "equal probes share a listener");
     let bootstrap: Value = serde_json::from_str(&bootstrap::render(
         &settings(),
-        &bootstrap::Pod { probes, ..bootstrap::Pod::default() },
+        &bootstrap::Pod {
+            probes,
+            ..bootstrap::Pod::default()
+        },
     ))
     .unwrap();
     insta::assert_snapshot!(format!("{bootstrap:#}"));
@@ -145,8 +184,16 @@ fn unsuitable_pods_stay_unchanged_and_say_why() {
     let cases = [
         ("/spec/hostNetwork", json!(true), "hostNetwork"),
         ("/spec/os", json!({ "name": "windows" }), "Windows"),
-        ("/spec/nodeSelector", json!({ "kubernetes.io/os": "windows" }), "Windows"),
-        ("/spec/containers/0/name", json!("istio-proxy"), "already has the sidecar istio-proxy"),
+        (
+            "/spec/nodeSelector",
+            json!({ "kubernetes.io/os": "windows" }),
+            "Windows",
+        ),
+        (
+            "/spec/containers/0/name",
+            json!("istio-proxy"),
+            "already has the sidecar istio-proxy",
+        ),
         (
             "/spec/containers/0/securityContext",
             json!({ "runAsUser": 1337 }),
@@ -162,7 +209,11 @@ fn unsuitable_pods_stay_unchanged_and_say_why() {
             json!("10.0.0.0/33"),
             "is not an address range",
         ),
-        ("/metadata/annotations/isthmus.dev~1proxy-memory", json!("much"), "\"much\" is not a quantity"),
+        (
+            "/metadata/annotations/isthmus.dev~1proxy-memory",
+            json!("much"),
+            "\"much\" is not a quantity",
+        ),
     ];
     for (path, value, expected) in cases {
         let mut pod = pod();
@@ -175,7 +226,10 @@ fn unsuitable_pods_stay_unchanged_and_say_why() {
     }
     let mut injected = pod();
     inject(&mut injected, &settings()).unwrap();
-    assert_eq!(inject(&mut injected, &settings()), Err(NotInjected::HasSidecar("isthmus-proxy".to_owned())));
+    assert_eq!(
+        inject(&mut injected, &settings()),
+        Err(NotInjected::HasSidecar("isthmus-proxy".to_owned()))
+    );
 }
 
 #[test]
@@ -192,39 +246,73 @@ fn sidecar_gets_the_pull_secrets_and_resources_of_the_cluster() {
         "spec": {"containers": [], "imagePullSecrets": [{"name": "own"}]},
     });
     inject(&mut pod, &settings).unwrap();
-    assert_eq!(pod["spec"]["imagePullSecrets"], json!([{"name": "own"}, {"name": "mesh"}]));
-    let expected =
-        json!({"requests": {"cpu": "200m", "memory": "1Gi"}, "limits": {"cpu": "1", "memory": "1Gi"}});
+    assert_eq!(
+        pod["spec"]["imagePullSecrets"],
+        json!([{"name": "own"}, {"name": "mesh"}])
+    );
+    let expected = json!({"requests": {"cpu": "200m", "memory": "1Gi"}, "limits": {"cpu": "1", "memory": "1Gi"}});
     assert_eq!(pod["spec"]["initContainers"][1]["resources"], expected);
     assert_eq!(pod["metadata"]["annotations"][VERSION_ANNOTATION], "1.2.3");
-    assert!(serde_json::from_value::<DefaultResources>(json!({"limits": {"cpu": "lots"}})).is_err());
+    assert!(
+        serde_json::from_value::<DefaultResources>(json!({"limits": {"cpu": "lots"}})).is_err()
+    );
 }
 
 #[test]
 fn telemetry_points_prometheus_at_the_sidecar_which_scrapes_the_application() {
     let annotations = json!({ "prometheus.io/scrape": "true", "prometheus.io/port": "9100" });
     for (telemetry, port) in [(false, "9100"), (true, "15090")] {
-        let mut pod = json!({ "metadata": { "annotations": annotations }, "spec": { "containers": [] } });
-        inject(&mut pod, &Settings { telemetry, ..settings() }).unwrap();
+        let mut pod =
+            json!({ "metadata": { "annotations": annotations }, "spec": { "containers": [] } });
+        inject(
+            &mut pod,
+            &Settings {
+                telemetry,
+                ..settings()
+            },
+        )
+        .unwrap();
         assert_eq!(pod["metadata"]["annotations"]["prometheus.io/port"], port);
-        assert_eq!(pod.to_string().contains("application_metrics_9100"), telemetry);
+        assert_eq!(
+            pod.to_string().contains("application_metrics_9100"),
+            telemetry
+        );
     }
 }
 
 #[test]
 fn rules_exempt_only_the_user_of_the_namespace_in_both_capture_modes() {
-    let settings = settings().with_user(Some(ProxyUser { uid: 5999, gid: 7999 }));
+    let settings = settings().with_user(Some(ProxyUser {
+        uid: 5999,
+        gid: 7999,
+    }));
     let pod = |uid: u32| json!({ "spec": { "containers": [{ "name": "app", "securityContext": { "runAsUser": uid } }] } });
     let (mut by_pod, mut by_node, mut ambient) = (pod(5000), pod(1337), pod(5000));
     inject(&mut by_pod, &settings).unwrap();
-    inject(&mut by_node, &Settings { capture_image: None, ..settings.clone() }).unwrap();
+    inject(
+        &mut by_node,
+        &Settings {
+            capture_image: None,
+            ..settings.clone()
+        },
+    )
+    .unwrap();
     ambient::add_wait_container(&mut ambient, "isthmus", &settings).unwrap();
     for (pod, index) in [(&by_pod, 1), (&by_node, 0), (&ambient, 0)] {
         let context = &pod["spec"]["initContainers"][index]["securityContext"];
-        assert_eq!((&context["runAsUser"], &context["runAsGroup"]), (&json!(5999), &json!(7999)));
+        assert_eq!(
+            (&context["runAsUser"], &context["runAsGroup"]),
+            (&json!(5999), &json!(7999))
+        );
     }
     let rules = node_capture::awaited_rules(&by_node).unwrap().unwrap();
     assert_eq!(by_pod["spec"]["initContainers"][0]["args"][0], rules);
-    assert_eq!(rules.matches("skuid").count(), rules.matches("skuid 5999 ").count());
-    assert_eq!(inject(&mut pod(5999), &settings), Err(NotInjected::ProxyUser("app".to_owned(), 5999)));
+    assert_eq!(
+        rules.matches("skuid").count(),
+        rules.matches("skuid 5999 ").count()
+    );
+    assert_eq!(
+        inject(&mut pod(5999), &settings),
+        Err(NotInjected::ProxyUser("app".to_owned(), 5999))
+    );
 }

@@ -19,7 +19,10 @@ pub struct ProxyUser {
 
 impl Default for ProxyUser {
     fn default() -> Self {
-        Self { uid: DEFAULT_ID, gid: DEFAULT_ID }
+        Self {
+            uid: DEFAULT_ID,
+            gid: DEFAULT_ID,
+        }
     }
 }
 
@@ -28,8 +31,13 @@ impl ProxyUser {
     /// application and a proxy. So the user is never root.
     pub fn of_namespace(annotations: &BTreeMap<String, String>) -> Option<Self> {
         let uid = last_id(annotations.get(UID_RANGE)?)?;
-        let gid = annotations.get(GROUP_RANGES).and_then(|ranges| last_id(ranges.split(',').next()?));
-        Some(Self { uid, gid: gid.unwrap_or(uid) })
+        let gid = annotations
+            .get(GROUP_RANGES)
+            .and_then(|ranges| last_id(ranges.split(',').next()?));
+        Some(Self {
+            uid,
+            gid: gid.unwrap_or(uid),
+        })
     }
 }
 
@@ -37,7 +45,11 @@ impl ProxyUser {
 fn last_id(range: &str) -> Option<u32> {
     let (first, second) = range.split_once(['/', '-'])?;
     let (first, second): (u32, u32) = (first.parse().ok()?, second.parse().ok()?);
-    let last = if range.contains('/') { first.checked_add(second)?.checked_sub(1)? } else { second };
+    let last = if range.contains('/') {
+        first.checked_add(second)?.checked_sub(1)?
+    } else {
+        second
+    };
     (first < last && i32::try_from(last).is_ok()).then_some(last)
 }
 
@@ -46,22 +58,43 @@ mod tests {
     use super::*;
 
     fn user(annotations: &[(&str, &str)]) -> Option<(u32, u32)> {
-        let annotations = annotations.iter().map(|(key, value)| ((*key).into(), (*value).into()));
+        let annotations = annotations
+            .iter()
+            .map(|(key, value)| ((*key).into(), (*value).into()));
         ProxyUser::of_namespace(&annotations.collect()).map(|user| (user.uid, user.gid))
     }
 
     #[test]
     fn proxy_gets_the_last_ids_of_the_namespace() {
-        assert_eq!(user(&[(UID_RANGE, "1000680000/10000")]), Some((1_000_689_999, 1_000_689_999)));
-        assert_eq!(user(&[(UID_RANGE, "100-199"), (GROUP_RANGES, "500/10,900/10")]), Some((199, 509)));
-        assert_eq!(user(&[(UID_RANGE, "100-199"), (GROUP_RANGES, "0/1")]), Some((199, 199)));
+        assert_eq!(
+            user(&[(UID_RANGE, "1000680000/10000")]),
+            Some((1_000_689_999, 1_000_689_999))
+        );
+        assert_eq!(
+            user(&[(UID_RANGE, "100-199"), (GROUP_RANGES, "500/10,900/10")]),
+            Some((199, 509))
+        );
+        assert_eq!(
+            user(&[(UID_RANGE, "100-199"), (GROUP_RANGES, "0/1")]),
+            Some((199, 199))
+        );
         assert_eq!(user(&[(GROUP_RANGES, "500/10")]), None);
     }
 
     #[test]
     fn range_cannot_select_root_or_the_user_of_the_application() {
-        for range in ["0/1", "0-0", "0/0", "500/1", "9-5", "4294967295/2", "2147483647/2", "-1/5", "500", ""]
-        {
+        for range in [
+            "0/1",
+            "0-0",
+            "0/0",
+            "500/1",
+            "9-5",
+            "4294967295/2",
+            "2147483647/2",
+            "-1/5",
+            "500",
+            "",
+        ] {
             assert_eq!(user(&[(UID_RANGE, range)]), None, "{range}");
         }
     }

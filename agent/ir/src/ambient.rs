@@ -52,8 +52,14 @@ impl Ir {
     /// The ambient pods (`namespace/name`) without the init container that waits for the rules.
     pub fn ambient_pods_without_wait(&self) -> BTreeSet<String> {
         let pods = self.nodes.values().flat_map(|node| node.pods.values());
-        let waits = |pod: &Workload| pod.network.as_ref().is_some_and(|network| network.waits_for_rules);
-        pods.filter(|pod| pod.mode.is_ambient() && !waits(pod)).map(|pod| pod.key()).collect()
+        let waits = |pod: &Workload| {
+            pod.network
+                .as_ref()
+                .is_some_and(|network| network.waits_for_rules)
+        };
+        pods.filter(|pod| pod.mode.is_ambient() && !waits(pod))
+            .map(|pod| pod.key())
+            .collect()
     }
 }
 
@@ -66,5 +72,9 @@ impl PodNetwork {
 
 /// The host in the SNI for a pod, if `host` can be an address or a wildcard. Unlike Envoy, rustls rejects these.
 pub fn server_name(pod: Option<&Arc<Workload>>, host: impl ToString) -> String {
-    if pod.is_some_and(|pod| pod.mode.is_ambient()) { POD_HOST.to_owned() } else { host.to_string() }
+    if pod.is_some_and(|pod| pod.mode.is_ambient()) {
+        POD_HOST.to_owned()
+    } else {
+        host.to_string()
+    }
 }

@@ -128,7 +128,11 @@ impl Backend {
 
     /// The address of the pod, if it stands for one pod of a headless Service.
     pub fn pod(&self) -> Option<IpAddr> {
-        if self.port.vip.is_empty() { self.id.address } else { None }
+        if self.port.vip.is_empty() {
+            self.id.address
+        } else {
+            None
+        }
     }
 
     /// The name of the Secret with its [`Credentials`].
@@ -159,7 +163,11 @@ impl Backend {
     pub fn preferring(&self, place: Option<&Topology>) -> PortEndpoints {
         let mut port = self.port.clone();
         if let Some(locality) = &self.locality {
-            let zone = if let Some(Topology::Zone(zone)) = place { Some(zone.as_str()) } else { None };
+            let zone = if let Some(Topology::Zone(zone)) = place {
+                Some(zone.as_str())
+            } else {
+                None
+            };
             port.priorities = locality.apply(&port.priorities, zone).into();
         } else if let Some(preferred) = place.and_then(|place| self.hints.get(place)) {
             port.demote(|endpoint| !preferred.contains(&endpoint.address.ip()));

@@ -68,9 +68,15 @@ impl Catalog {
 
     /// The TCP ports of local and imported services, in the order of their ids.
     pub fn ports(&self) -> impl Iterator<Item = (BackendId, AppProtocol, &CatalogEntry)> {
-        let services = self.0.iter().filter(|((domain, _), _)| *domain != Domain::External);
+        let services = self
+            .0
+            .iter()
+            .filter(|((domain, _), _)| *domain != Domain::External);
         services.flat_map(|((domain, service), entry)| {
-            entry.tcp.iter().map(move |(port, app)| (entry.id(*domain, service, *port, None), *app, entry))
+            entry
+                .tcp
+                .iter()
+                .map(move |(port, app)| (entry.id(*domain, service, *port, None), *app, entry))
         })
     }
 
@@ -92,8 +98,12 @@ impl Catalog {
             (None, _) => &[Domain::Cluster, Domain::External],
         };
         // The ServiceEntries of other namespaces come last. They can apply if they belong to the client or the gateway.
-        let in_scope = domains.iter().map(|domain| (*domain, to.route_namespace.as_ref()));
-        let others = domains.contains(&Domain::External).then_some((Domain::External, None));
+        let in_scope = domains
+            .iter()
+            .map(|domain| (*domain, to.route_namespace.as_ref()));
+        let others = domains
+            .contains(&Domain::External)
+            .then_some((Domain::External, None));
         let mut closest = Unresolved::Service;
         for (domain, namespace) in in_scope.chain(others) {
             match self.resolve_in(domain, to, origin, namespace) {
@@ -106,22 +116,31 @@ impl Catalog {
 
     /// Whether a backend is a Service, or the routes of a namespace have a ServiceEntry for it.
     pub fn is_visible(&self, id: &BackendId, namespace: &Namespace) -> bool {
-        let mut hosts = self.get(id.domain, &id.port.service).into_iter().flat_map(|entry| &entry.hosts);
+        let mut hosts = self
+            .get(id.domain, &id.port.service)
+            .into_iter()
+            .flat_map(|entry| &entry.hosts);
         id.domain != Domain::External
             || hosts.any(|host| host.is_visible_to_routes(namespace) && host.has_port(id.port.port))
     }
 
     /// The key for consistent hashing that the DestinationRule for all clients sets for a backend.
     pub fn hash_key(&self, id: &BackendId) -> Option<&HashKey> {
-        self.get(id.domain, &id.port.service)?.hash_keys.get(&(id.port.port, id.subset.clone()))
+        self.get(id.domain, &id.port.service)?
+            .hash_keys
+            .get(&(id.port.port, id.subset.clone()))
     }
 
     /// The backend of an authorizer or a collector: a local Service, or else an imported one.
     pub fn provider(&self, ServicePortId { service, port }: &ServicePortId) -> Option<BackendId> {
-        [Domain::Cluster, Domain::Clusterset].into_iter().find_map(|domain| {
-            let entry = self.get(domain, service).filter(|entry| entry.tcp.contains_key(port))?;
-            Some(entry.id(domain, service, *port, None))
-        })
+        [Domain::Cluster, Domain::Clusterset]
+            .into_iter()
+            .find_map(|domain| {
+                let entry = self
+                    .get(domain, service)
+                    .filter(|entry| entry.tcp.contains_key(port))?;
+                Some(entry.id(domain, service, *port, None))
+            })
     }
 
     /// With a namespace, only the ServiceEntries that its routes can name count.
@@ -132,15 +151,24 @@ impl Catalog {
         origin: Origin,
         namespace: Option<&Namespace>,
     ) -> Result<BackendId, Unresolved> {
-        let id =
-            if domain == Domain::External { to.service.external_id() } else { Some(to.service.id.clone()) };
+        let id = if domain == Domain::External {
+            to.service.external_id()
+        } else {
+            Some(to.service.id.clone())
+        };
         let id = id.ok_or(Unresolved::Service)?;
         let entry = self.get(domain, &id).ok_or(Unresolved::Service)?;
         let ports = match namespace {
             _ if origin == Origin::IngressUdp => entry.udp.clone(),
             Some(namespace) if domain == Domain::External => {
-                let hosts = entry.hosts.iter().filter(|host| host.is_visible_to_routes(namespace));
-                hosts.flat_map(|host| &host.entry.ports).map(|port| port.number).collect()
+                let hosts = entry
+                    .hosts
+                    .iter()
+                    .filter(|host| host.is_visible_to_routes(namespace));
+                hosts
+                    .flat_map(|host| &host.entry.ports)
+                    .map(|port| port.number)
+                    .collect()
             }
             _ => entry.tcp.keys().copied().collect(),
         };
@@ -151,13 +179,23 @@ impl Catalog {
             (None, _) => None,
         };
         let port = port.copied().ok_or(Unresolved::Port(ports))?;
-        if to.subset.as_ref().is_some_and(|subset| !entry.subsets.contains(subset)) {
+        if to
+            .subset
+            .as_ref()
+            .is_some_and(|subset| !entry.subsets.contains(subset))
+        {
             return Err(Unresolved::Subset);
         }
         let mut id = entry.id(domain, &id, port, to.subset.clone());
         // The routes of a Service also apply to clients that do not get the ServiceEntries of its namespace.
-        if matches!(origin, Origin::Service(Domain::Cluster | Domain::Clusterset, _)) {
-            let mut own = entry.hosts.iter().filter(|host| Some(&host.namespace) == namespace);
+        if matches!(
+            origin,
+            Origin::Service(Domain::Cluster | Domain::Clusterset, _)
+        ) {
+            let mut own = entry
+                .hosts
+                .iter()
+                .filter(|host| Some(&host.namespace) == namespace);
             if own.any(|host| host.serves_other_clients() && host.has_port(port)) {
                 id.entry_namespace = namespace.cloned();
             }
@@ -167,10 +205,19 @@ impl Catalog {
 }
 
 impl CatalogEntry {
-    fn id(&self, domain: Domain, service: &ServiceId, port: NonZeroU16, subset: Option<String>) -> BackendId {
+    fn id(
+        &self,
+        domain: Domain,
+        service: &ServiceId,
+        port: NonZeroU16,
+        subset: Option<String>,
+    ) -> BackendId {
         BackendId {
             domain,
-            port: ServicePortId { service: service.clone(), port },
+            port: ServicePortId {
+                service: service.clone(),
+                port,
+            },
             subset,
             address: self.addresses.first().copied(),
             entry_namespace: None,

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_policy::envoy_filter::EnvoyFilters;
 use agent_policy::telemetry::Telemetries;
-use agent_policy::{Client, ClientClass, DestinationRules, Domain, Semantics, Sidecar, Sidecars, Source};
+use agent_policy::{
+    Client, ClientClass, DestinationRules, Domain, Semantics, Sidecar, Sidecars, Source,
+};
 
 use crate::{Backend, BackendId, Backends, ExternalPort, Ir, RouteTable, Workload};
 
@@ -74,17 +76,31 @@ impl Ir {
     /// What a sidecar or a standalone Envoy sees.
     pub fn for_client<'a>(&'a self, client: Client<'a>) -> ClientView<'a> {
         let tables = &self.scoped.0;
-        let find =
-            |labels| tables.client_backends.get_key_value(&tables.rules.class(client.namespace?, labels));
+        let find = |labels| {
+            tables
+                .client_backends
+                .get_key_value(&tables.rules.class(client.namespace?, labels))
+        };
         // Only the labels of existing pods have a class.
         let own = find(client.labels).or_else(|| find(Client::UNKNOWN.labels));
-        ClientView { client, tables, own, is_ambient: false }
+        ClientView {
+            client,
+            tables,
+            own,
+            is_ambient: false,
+        }
     }
 
     /// What the sidecar or the node proxy of a workload sees.
     pub fn for_workload<'a>(&'a self, workload: &'a Workload) -> ClientView<'a> {
-        let view = self.for_client(Client { namespace: Some(&workload.namespace), labels: &workload.labels });
-        ClientView { is_ambient: workload.mode.is_ambient(), ..view }
+        let view = self.for_client(Client {
+            namespace: Some(&workload.namespace),
+            labels: &workload.labels,
+        });
+        ClientView {
+            is_ambient: workload.mode.is_ambient(),
+            ..view
+        }
     }
 
     /// What a waypoint sees. It serves many clients with one configuration, so it follows only the rules for all clients.
@@ -115,20 +131,29 @@ impl<'a> ClientView<'a> {
 
     /// All local and imported backends.
     pub fn backends(self) -> impl Iterator<Item = &'a Arc<Backend>> + Clone {
-        self.tables
-            .backends
-            .iter()
-            .filter_map(move |(id, common)| if self.own.is_some() { self.backend(id) } else { Some(common) })
+        self.tables.backends.iter().filter_map(move |(id, common)| {
+            if self.own.is_some() {
+                self.backend(id)
+            } else {
+                Some(common)
+            }
+        })
     }
 
     /// The backends that differ from the common ones.
     pub fn own_backends(self) -> impl Iterator<Item = &'a Arc<Backend>> {
-        self.own.into_iter().flat_map(|(_, own)| own.keys()).filter_map(move |id| self.backend(id))
+        self.own
+            .into_iter()
+            .flat_map(|(_, own)| own.keys())
+            .filter_map(move |id| self.backend(id))
     }
 
     /// The backends in a form that clients share.
     pub fn layers(self) -> BackendLayers<'a> {
-        BackendLayers { common: &self.tables.backends, own: self.own }
+        BackendLayers {
+            common: &self.tables.backends,
+            own: self.own,
+        }
     }
 
     /// The HTTP routes of local and imported services. [`agent_policy::PortRoutes::applicable`] selects the rules of the client.
@@ -138,7 +163,11 @@ impl<'a> ClientView<'a> {
 
     /// The Sidecar resource of the client. Node proxies follow none.
     pub fn sidecar(self) -> Option<&'a (Source, Sidecar)> {
-        if self.is_ambient { None } else { self.tables.sidecars.select(self.client) }
+        if self.is_ambient {
+            None
+        } else {
+            self.tables.sidecars.select(self.client)
+        }
     }
 }
 

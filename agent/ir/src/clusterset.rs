@@ -105,6 +105,9 @@ impl ImportedPort {
             entry_namespace: None,
         };
         let backend = Backend::new(id, self.port.clone(), TrafficPolicy::default());
-        Backend { has_gateway_target: self.port.has_gateway_target(local), ..backend }
+        Backend {
+            has_gateway_target: self.port.has_gateway_target(local),
+            ..backend
+        }
     }
 }

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_data_plane::{EgressListener, GatewayConfig, ServicePortId, Target, TargetGroup, Trust, Via};
+use agent_data_plane::{
+    EgressListener, GatewayConfig, ServicePortId, Target, TargetGroup, Trust, Via,
+};
 
 use crate::memo::MemoTable;
 use crate::{Clusterset, Endpoint, ImportedPort, Imports, PortEndpoints};
@@ -41,29 +43,44 @@ fn listeners(
     clusterset: &Clusterset,
 ) -> BTreeMap<ServicePortId, EgressListener> {
     let listeners = cache.update(imports.clone(), |_, import| {
-        let mut port = PortEndpoints { priorities: Arc::clone(&import.by_gateway), ..import.port.clone() };
+        let mut port = PortEndpoints {
+            priorities: Arc::clone(&import.by_gateway),
+            ..import.port.clone()
+        };
         if import.is_direct {
-            port.filter_map(|endpoint| (endpoint.cluster != clusterset.trust.cluster).then_some(endpoint));
+            port.filter_map(|endpoint| {
+                (endpoint.cluster != clusterset.trust.cluster).then_some(endpoint)
+            });
         }
         EgressListener::from(&port)
     });
     let with_ports = listeners.into_iter().map(|(id, listener)| {
         let listen_port = clusterset.listen_ports.get(id).copied();
-        (id.clone(), EgressListener { listen_port, ..listener.as_ref().clone() })
+        (
+            id.clone(),
+            EgressListener {
+                listen_port,
+                ..listener.as_ref().clone()
+            },
+        )
     });
     with_ports.collect()
 }
 
 impl From<&PortEndpoints> for EgressListener {
     fn from(port: &PortEndpoints) -> Self {
-        let groups = port
-            .priorities
-            .iter()
-            .map(|priority| TargetGroup { targets: priority.endpoints.iter().map(Target::from).collect() });
+        let groups = port.priorities.iter().map(|priority| TargetGroup {
+            targets: priority.endpoints.iter().map(Target::from).collect(),
+        });
         // The message has room for one address of each family. The VIP of an import precedes its cluster IP.
         let mut families = BTreeSet::new();
         Self {
-            vip: port.vip.iter().copied().filter(|address| families.insert(address.is_ipv4())).collect(),
+            vip: port
+                .vip
+                .iter()
+                .copied()
+                .filter(|address| families.insert(address.is_ipv4()))
+                .collect(),
             listen_port: None,
             app: port.app,
             connect_timeout: port.connect_timeout,
@@ -79,6 +96,11 @@ impl From<&Endpoint> for Target {
         if let (Some(remote), Via::Mtls { sni, .. }) = (&endpoint.remote, &mut via) {
             *sni = remote.sni();
         }
-        Self { address: endpoint.address, weight: endpoint.weight, cluster: endpoint.cluster.clone(), via }
+        Self {
+            address: endpoint.address,
+            weight: endpoint.weight,
+            cluster: endpoint.cluster.clone(),
+            via,
+        }
     }
 }

@@ -57,7 +57,15 @@ pub struct PortEndpoints {
 impl Endpoint {
     /// An endpoint with weight 1.
     pub fn new(address: SocketAddr, cluster: ClusterId, via: Via) -> Self {
-        Self { address, weight: 1, cluster, via, zone: None, workload: None, remote: None }
+        Self {
+            address,
+            weight: 1,
+            cluster,
+            via,
+            zone: None,
+            workload: None,
+            remote: None,
+        }
     }
 
     /// An address that no other endpoint has. A gateway that forwards has one address for several clusters, so it gets a placeholder.
@@ -82,7 +90,11 @@ impl Endpoint {
 impl PortEndpoints {
     /// A port without addresses whose endpoints have one priority.
     pub fn new(app: AppProtocol, endpoints: Vec<Endpoint>) -> Self {
-        let priorities = if endpoints.is_empty() { Vec::new() } else { vec![Priority { endpoints }] };
+        let priorities = if endpoints.is_empty() {
+            Vec::new()
+        } else {
+            vec![Priority { endpoints }]
+        };
         Self {
             vip: Vec::new(),
             app,
@@ -94,7 +106,9 @@ impl PortEndpoints {
 
     /// The endpoints of all priorities.
     pub fn endpoints(&self) -> impl Iterator<Item = &Endpoint> {
-        self.priorities.iter().flat_map(|priority| &priority.endpoints)
+        self.priorities
+            .iter()
+            .flat_map(|priority| &priority.endpoints)
     }
 
     /// Whether no endpoint gets mTLS.
@@ -105,14 +119,24 @@ impl PortEndpoints {
     /// Changes or removes each endpoint. Priorities without an endpoint are removed.
     pub fn filter_map(&mut self, change: impl Fn(Endpoint) -> Option<Endpoint>) {
         let priorities = self.priorities.iter().map(|priority| Priority {
-            endpoints: priority.endpoints.iter().cloned().filter_map(&change).collect(),
+            endpoints: priority
+                .endpoints
+                .iter()
+                .cloned()
+                .filter_map(&change)
+                .collect(),
         });
-        self.priorities = Arc::new(priorities.filter(|priority| !priority.endpoints.is_empty()).collect());
+        self.priorities = Arc::new(
+            priorities
+                .filter(|priority| !priority.endpoints.is_empty())
+                .collect(),
+        );
     }
 
     /// Whether an endpoint is an east-west gateway that selects the endpoint itself. `local` is the cluster of the client.
     pub fn has_gateway_target(&self, local: &ClusterId) -> bool {
-        self.endpoints().any(|endpoint| endpoint.cluster != *local && endpoint.remote.is_none())
+        self.endpoints()
+            .any(|endpoint| endpoint.cluster != *local && endpoint.remote.is_none())
     }
 
     /// Moves endpoints behind all others, so that they are used only if no other one is reachable.
@@ -122,7 +146,10 @@ impl PortEndpoints {
         }
         let split = |priority: &Priority| priority.endpoints.iter().cloned().partition(&is_demoted);
         let (last, first): (Vec<Vec<_>>, Vec<Vec<_>>) = self.priorities.iter().map(split).unzip();
-        let priorities = first.into_iter().chain(last).filter(|endpoints| !endpoints.is_empty());
+        let priorities = first
+            .into_iter()
+            .chain(last)
+            .filter(|endpoints| !endpoints.is_empty());
         self.priorities = Arc::new(priorities.map(|endpoints| Priority { endpoints }).collect());
     }
 }

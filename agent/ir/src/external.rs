@@ -67,7 +67,9 @@ pub fn declarations<'a>(
     id: &BackendId,
 ) -> impl Iterator<Item = &'a Arc<ExternalPort>> {
     let service = &id.port.service;
-    let of_service = all.iter().skip(all.partition_point(|port| port.id.port.service < *service));
+    let of_service = all
+        .iter()
+        .skip(all.partition_point(|port| port.id.port.service < *service));
     of_service
         .take_while(move |port| port.id.port.service == *service)
         .filter(|port| port.id.port == id.port && port.id.entry_namespace == id.entry_namespace)
@@ -102,21 +104,29 @@ impl EgressScope {
     /// The TCP and TLS routes of a port that apply.
     pub fn streams<'a>(&self, port: &'a ExternalPort) -> impl Iterator<Item = &'a StreamRoute> {
         port.streams.iter().filter(|route| {
-            route.clients.includes(self.namespace.as_ref().map(Namespace::as_str))
+            route
+                .clients
+                .includes(self.namespace.as_ref().map(Namespace::as_str))
                 && matches_labels(&route.client_labels, &self.labels)
         })
     }
 
     /// Whether connections to a port would be the same without its ServiceEntry.
     pub fn is_transparent(&self, port: &ExternalPort) -> bool {
-        let has_rule = self.namespace.as_ref().is_some_and(|own| port.exceptions.contains(own));
+        let has_rule = self
+            .namespace
+            .as_ref()
+            .is_some_and(|own| port.exceptions.contains(own));
         port.is_transparent && !has_rule && self.streams(port).next().is_none()
     }
 
     /// Whether it includes a service that a resource in `namespace` declares.
     pub fn includes(&self, id: &BackendId, namespace: &Namespace) -> bool {
         self.restriction.as_ref().is_none_or(|(sidecar, client)| {
-            let client = Client { namespace: client.as_ref(), labels: &BTreeMap::new() };
+            let client = Client {
+                namespace: client.as_ref(),
+                labels: &BTreeMap::new(),
+            };
             Hostname::try_from(id.host())
                 .is_ok_and(|host| sidecar.knows(client, namespace, &host, id.port.port.get()))
         })
@@ -132,7 +142,13 @@ impl<'a> ClientView<'a> {
     /// The declaration of a port that the client uses. Without a namespace: that for all clients, or else the oldest one.
     pub fn external_port(self, port: &ServicePortId) -> Option<&'a Arc<ExternalPort>> {
         let (domain, port) = (Domain::External, port.clone());
-        self.declaration(&BackendId { domain, port, subset: None, address: None, entry_namespace: None })
+        self.declaration(&BackendId {
+            domain,
+            port,
+            subset: None,
+            address: None,
+            entry_namespace: None,
+        })
     }
 
     pub(crate) fn declaration(self, id: &BackendId) -> Option<&'a Arc<ExternalPort>> {
@@ -146,24 +162,42 @@ impl<'a> ClientView<'a> {
     /// The destinations of a sidecar.
     pub fn egress_scope(self) -> EgressScope {
         let (client, sidecar) = (self.client, self.sidecar().map(|(_, sidecar)| sidecar));
-        let outbound = sidecar.and_then(|sidecar| sidecar.outbound).unwrap_or(self.tables.outbound);
+        let outbound = sidecar
+            .and_then(|sidecar| sidecar.outbound)
+            .unwrap_or(self.tables.outbound);
         // With ALLOW_ANY, a sidecar also forwards connections to hosts that are not listed; in Istio without rules and mTLS.
-        let restricts =
-            outbound == OutboundTrafficPolicy::RegistryOnly || self.tables.sidecars.semantics.is_istio();
+        let restricts = outbound == OutboundTrafficPolicy::RegistryOnly
+            || self.tables.sidecars.semantics.is_istio();
         let restriction = sidecar.filter(|sidecar| sidecar.hosts.is_some() && restricts);
-        let restriction = restriction.map(|sidecar| (sidecar.only_hosts(), client.namespace.cloned()));
+        let restriction =
+            restriction.map(|sidecar| (sidecar.only_hosts(), client.namespace.cloned()));
         let is_named = |own: &&Namespace| {
-            let mut ports = self.tables.external.iter().filter(|port| port.rank(Some(own)).is_some());
+            let mut ports = self
+                .tables
+                .external
+                .iter()
+                .filter(|port| port.rank(Some(own)).is_some());
             ports.any(|port| {
                 (port.is_transparent && port.routes.is_none() && port.exceptions.contains(*own))
-                    || port.streams.iter().any(|route| route.clients.listed().any(|named| named == *own))
+                    || port
+                        .streams
+                        .iter()
+                        .any(|route| route.clients.listed().any(|named| named == *own))
             })
         };
         let namespace = client.namespace.filter(is_named).cloned();
         let routes = self.tables.external.iter().flat_map(|port| &port.streams);
         let selecting = routes.filter(|route| matches_labels(&route.client_labels, client.labels));
-        let labels = selecting.flat_map(|route| route.client_labels.clone()).collect();
-        let scope = EgressScope { outbound, namespace, labels, external: Vec::new(), restriction };
+        let labels = selecting
+            .flat_map(|route| route.client_labels.clone())
+            .collect();
+        let scope = EgressScope {
+            outbound,
+            namespace,
+            labels,
+            external: Vec::new(),
+            restriction,
+        };
         let mut preferred = BTreeMap::new();
         for (index, port) in self.tables.external.iter().enumerate() {
             if let Some(rank) = port.rank(client.namespace)
@@ -173,6 +207,9 @@ impl<'a> ClientView<'a> {
                 *best = (*best).min((rank, index));
             }
         }
-        EgressScope { external: preferred.into_values().map(|(_, index)| index).collect(), ..scope }
+        EgressScope {
+            external: preferred.into_values().map(|(_, index)| index).collect(),
+            ..scope
+        }
     }
 }

@@ -51,7 +51,11 @@ pub enum RouteProtocol {
 
 impl From<RouteKind> for RouteProtocol {
     fn from(kind: RouteKind) -> Self {
-        if kind == RouteKind::Grpc { Self::Grpc } else { Self::Http }
+        if kind == RouteKind::Grpc {
+            Self::Grpc
+        } else {
+            Self::Http
+        }
     }
 }
 

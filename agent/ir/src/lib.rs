@@ -80,14 +80,21 @@ pub type ImportBackends = memo::MemoTable<ServicePortId, Arc<ImportedPort>, Back
 impl Ir {
     /// The IR for east-west gateways, and for standalone Envoys that follow no routes and policies.
     pub fn without_mesh(clusterset: Arc<Clusterset>, cache: &mut ImportBackends) -> Self {
-        let backends = cache
-            .update(clusterset.imports.clone(), |id, import| import.backend(id, &clusterset.trust.cluster));
-        let backends = backends.into_iter().map(|(_, backend)| (backend.id.clone(), Arc::clone(backend)));
+        let backends = cache.update(clusterset.imports.clone(), |id, import| {
+            import.backend(id, &clusterset.trust.cluster)
+        });
+        let backends = backends
+            .into_iter()
+            .map(|(_, backend)| (backend.id.clone(), Arc::clone(backend)));
         Self {
             clusterset,
             has_mesh: false,
             catalog: Arc::default(),
-            scoped: ScopedTables { backends: Arc::new(backends.collect()), ..ScopedTables::default() }.into(),
+            scoped: ScopedTables {
+                backends: Arc::new(backends.collect()),
+                ..ScopedTables::default()
+            }
+            .into(),
             local_ports: Arc::default(),
             workloads: Arc::default(),
             pod_exports: BTreeMap::new(),
@@ -112,7 +119,9 @@ impl Ir {
     /// How a sidecar connects to the address of a pod.
     pub fn pod_endpoint(&self, address: SocketAddr) -> Endpoint {
         let pod = self.workloads.at(address.ip());
-        let identity = pod.and_then(|pod| pod.mtls_identity(address.port())).cloned();
+        let identity = pod
+            .and_then(|pod| pod.mtls_identity(address.port()))
+            .cloned();
         let via = Via::sidecar(address.port(), server_name(pod, address.ip()), identity);
         Endpoint::new(address, self.trust().cluster.clone(), via)
     }

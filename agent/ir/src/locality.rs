@@ -34,9 +34,9 @@ impl LocalityOrder {
     /// The priorities for a client in this zone, or in that of its cluster.
     pub(crate) fn apply(&self, priorities: &[Priority], zone: Option<&str>) -> Vec<Priority> {
         match priorities.split_first() {
-            Some((first, others)) if self.spills_over => {
-                std::iter::once(first.clone()).chain(self.order(others, zone)).collect()
-            }
+            Some((first, others)) if self.spills_over => std::iter::once(first.clone())
+                .chain(self.order(others, zone))
+                .collect(),
             _ => self.order(priorities, zone),
         }
     }
@@ -48,45 +48,71 @@ impl LocalityOrder {
             return priorities.to_vec();
         }
         let priorities: Vec<Vec<Endpoint>> = if self.keeps_priorities {
-            priorities.iter().map(|group| group.endpoints.clone()).collect()
+            priorities
+                .iter()
+                .map(|group| group.endpoints.clone())
+                .collect()
         } else {
             // The weights of different priorities are not comparable.
             let endpoints = priorities
                 .iter()
                 .flat_map(|group| &group.endpoints)
-                .map(|it| Endpoint { weight: 1, ..it.clone() });
-            let (last, first) = endpoints.partition(|endpoint| self.impaired.contains(&endpoint.cluster));
+                .map(|it| Endpoint {
+                    weight: 1,
+                    ..it.clone()
+                });
+            let (last, first) =
+                endpoints.partition(|endpoint| self.impaired.contains(&endpoint.cluster));
             vec![first, last]
         };
         let ordered = priorities.into_iter().flat_map(|endpoints| match shares {
             Some(shares) => vec![self.distribute(&endpoints, shares)],
             None => self.by_rank(endpoints, client),
         });
-        ordered.filter(|endpoints| !endpoints.is_empty()).map(|endpoints| Priority { endpoints }).collect()
+        ordered
+            .filter(|endpoints| !endpoints.is_empty())
+            .map(|endpoints| Priority { endpoints })
+            .collect()
     }
 
     fn by_rank(&self, endpoints: Vec<Endpoint>, client: Locality<'_>) -> Vec<Vec<Endpoint>> {
         let mut ranks: BTreeMap<_, Vec<Endpoint>> = BTreeMap::new();
         for endpoint in endpoints {
-            ranks.entry(self.setting.rank(client, self.of(&endpoint))).or_default().push(endpoint);
+            ranks
+                .entry(self.setting.rank(client, self.of(&endpoint)))
+                .or_default()
+                .push(endpoint);
         }
         ranks.into_values().collect()
     }
 
     /// As in Istio, localities without a share get no requests.
-    fn distribute(&self, endpoints: &[Endpoint], shares: &[(LocalityPattern, u32)]) -> Vec<Endpoint> {
+    fn distribute(
+        &self,
+        endpoints: &[Endpoint],
+        shares: &[(LocalityPattern, u32)],
+    ) -> Vec<Endpoint> {
         let of_locality = |(pattern, percent): &(LocalityPattern, u32)| {
-            let matching: Vec<_> =
-                endpoints.iter().filter(|endpoint| pattern.matches(self.of(endpoint))).collect();
-            let weight =
-                percent.saturating_mul(u32::try_from(PERCENT / matching.len().max(1)).unwrap_or(1)).max(1);
-            matching.into_iter().map(move |endpoint| Endpoint { weight, ..endpoint.clone() })
+            let matching: Vec<_> = endpoints
+                .iter()
+                .filter(|endpoint| pattern.matches(self.of(endpoint)))
+                .collect();
+            let weight = percent
+                .saturating_mul(u32::try_from(PERCENT / matching.len().max(1)).unwrap_or(1))
+                .max(1);
+            matching.into_iter().map(move |endpoint| Endpoint {
+                weight,
+                ..endpoint.clone()
+            })
         };
         shares.iter().flat_map(of_locality).collect()
     }
 
     fn of<'a>(&'a self, endpoint: &'a Endpoint) -> Locality<'a> {
-        self.locality(&endpoint.cluster, endpoint.zone.as_ref().map(|zone| zone.as_str()))
+        self.locality(
+            &endpoint.cluster,
+            endpoint.zone.as_ref().map(|zone| zone.as_str()),
+        )
     }
 
     fn locality<'a>(&'a self, cluster: &'a ClusterId, zone: Option<&'a str>) -> Locality<'a> {
@@ -94,8 +120,12 @@ impl LocalityOrder {
         Locality {
             network: known.map_or("", |known| known.network.as_str()),
             cluster: cluster.as_str(),
-            region: known.and_then(|known| known.region.as_ref()).map_or("", |region| region.as_str()),
-            zone: zone.or_else(|| Some(known?.zone.as_ref()?.as_str())).unwrap_or_default(),
+            region: known
+                .and_then(|known| known.region.as_ref())
+                .map_or("", |region| region.as_str()),
+            zone: zone
+                .or_else(|| Some(known?.zone.as_ref()?.as_str()))
+                .unwrap_or_default(),
         }
     }
 }

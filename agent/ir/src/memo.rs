@@ -58,11 +58,17 @@ impl<K: Ord, I: PartialEq, O: PartialEq> MemoTable<K, I, O> {
         let mut before = std::mem::take(&mut self.0).into_iter().peekable();
         for (key, input) in entries {
             while before.next_if(|(old, _)| *old < key).is_some() {}
-            let mut memo = before.next_if(|(old, _)| *old == key).map(|(_, memo)| memo).unwrap_or_default();
+            let mut memo = before
+                .next_if(|(old, _)| *old == key)
+                .map(|(_, memo)| memo)
+                .unwrap_or_default();
             memo.get(input, |input| compute(&key, input));
             self.0.push((key, memo));
         }
-        self.0.iter().filter_map(|(key, memo)| Some((key, memo.last()?))).collect()
+        self.0
+            .iter()
+            .filter_map(|(key, memo)| Some((key, memo.last()?)))
+            .collect()
     }
 }
 
@@ -85,6 +91,10 @@ impl<I: PartialEq, K: Ord, O> Cache<I, K, O> {
         if self.0.replace(input) != self.0 || self.1.len() > MAX_CACHED {
             self.1.clear();
         }
-        Arc::clone(self.1.entry(key).or_insert_with_key(|key| Arc::new(compute(key))))
+        Arc::clone(
+            self.1
+                .entry(key)
+                .or_insert_with_key(|key| Arc::new(compute(key))),
+        )
     }
 }

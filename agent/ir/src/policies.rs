@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_policy::{EffectivePolicies, GatewayTarget, PolicySet, PolicyTarget, RoutedPort, SecurityPolicies};
+use agent_policy::{
+    EffectivePolicies, GatewayTarget, PolicySet, PolicyTarget, RoutedPort, SecurityPolicies,
+};
 use federation_model::Namespace;
 
 /// Workloads that no selector can tell apart.
@@ -43,17 +45,30 @@ pub struct Policies {
 impl Policies {
     /// Lowers each set once. If no policy has changed since `last`, only the new sets.
     pub fn new(all: Arc<SecurityPolicies>, sets: PolicySets, last: Option<&Self>) -> Self {
-        let empty = Self { all, ..Self::default() };
+        let empty = Self {
+            all,
+            ..Self::default()
+        };
         let known = last.filter(|last| last.all == empty.all).unwrap_or(&empty);
         let distinct: BTreeSet<_> = sets.values().collect();
-        let effective = distinct.into_iter().map(|set| (Arc::clone(set), known.lower(set))).collect();
-        Self { all: Arc::clone(&known.all), sets, effective }
+        let effective = distinct
+            .into_iter()
+            .map(|set| (Arc::clone(set), known.lower(set)))
+            .collect();
+        Self {
+            all: Arc::clone(&known.all),
+            sets,
+            effective,
+        }
     }
 
     /// Names the policies of a class. The class of a standalone Envoy is known only when it connects.
     pub fn set(&self, class: &WorkloadClass) -> Arc<PolicySet> {
         let (namespace, target) = class.target();
-        self.sets.get(class).cloned().unwrap_or_else(|| self.all.policy_set(namespace, target).into())
+        self.sets
+            .get(class)
+            .cloned()
+            .unwrap_or_else(|| self.all.policy_set(namespace, target).into())
     }
 
     /// The policies of a class.
@@ -62,6 +77,9 @@ impl Policies {
     }
 
     fn lower(&self, set: &PolicySet) -> Arc<EffectivePolicies> {
-        self.effective.get(set).cloned().unwrap_or_else(|| self.all.lower(set).into())
+        self.effective
+            .get(set)
+            .cloned()
+            .unwrap_or_else(|| self.all.lower(set).into())
     }
 }

@@ -42,31 +42,48 @@ impl Ir {
     /// The role of the sidecar in the pod `namespace/name`.
     pub fn sidecar_role(&self, pod: &str, account: &str) -> Role<'_> {
         let is_member = |pod: &Workload| pod.mode.has_proxy() || pod.mode.is_ambient();
-        Role::Sidecar(self.workloads.get(pod).filter(|pod| is_member(pod) && pod.service_account == account))
+        Role::Sidecar(
+            self.workloads
+                .get(pod)
+                .filter(|pod| is_member(pod) && pod.service_account == account),
+        )
     }
 
     /// The role of the gateway in the pod `namespace/name`. A Gateway that selects the pod precedes one that owns the service account.
     pub fn gateway_role(&self, pod: &str, namespace: &str, account: &str) -> Role<'_> {
-        let mut waypoints = self.waypoints.iter().filter(|((other, _), _)| other.as_str() == namespace);
-        if let Some((key, waypoint)) = waypoints.find(|(_, waypoint)| waypoint.deployment == account) {
+        let mut waypoints = self
+            .waypoints
+            .iter()
+            .filter(|((other, _), _)| other.as_str() == namespace);
+        if let Some((key, waypoint)) =
+            waypoints.find(|(_, waypoint)| waypoint.deployment == account)
+        {
             return Role::Waypoint(key, waypoint);
         }
         let gateways = || self.ingresses.iter();
-        let by_pod = gateways()
-            .find(|(_, it)| matches!(&it.members, GatewayMembers::Pods(pods) if pods.contains(pod)));
+        let by_pod = gateways().find(
+            |(_, it)| matches!(&it.members, GatewayMembers::Pods(pods) if pods.contains(pod)),
+        );
         let account = GatewayMembers::Account(format!("{namespace}/{account}"));
         Role::Ingress(by_pod.or_else(|| gateways().find(|(_, gateway)| gateway.members == account)))
     }
 
     /// The service ports of which a workload is an endpoint, including the export of a single StatefulSet pod.
-    pub fn services_of<'a>(&'a self, workload: &'a Workload) -> impl Iterator<Item = &'a ServicePortId> {
-        let own_exports = workload.addresses.iter().filter_map(|address| self.pod_exports.get(address));
+    pub fn services_of<'a>(
+        &'a self,
+        workload: &'a Workload,
+    ) -> impl Iterator<Item = &'a ServicePortId> {
+        let own_exports = workload
+            .addresses
+            .iter()
+            .filter_map(|address| self.pod_exports.get(address));
         workload.services.iter().chain(own_exports.flatten())
     }
 
     /// The checks of connections to a workload.
     pub fn checks(&self, workload: &Workload) -> ConnectionChecks {
-        let scope = |id: &ServicePortId| Some((id.clone(), self.clusterset.exports.get(id)?.scope.clone()));
+        let scope =
+            |id: &ServicePortId| Some((id.clone(), self.clusterset.exports.get(id)?.scope.clone()));
         ConnectionChecks {
             trust: Arc::clone(self.trust()),
             exports: Arc::new(self.services_of(workload).filter_map(scope).collect()),
@@ -80,11 +97,15 @@ impl<'a> Proxy<'a> {
     /// The backends and routes of a sidecar or a standalone Envoy. An ingress gateway has its own.
     pub fn view(self) -> ClientView<'a> {
         match self.role {
-            Role::Sidecar(Some(pod)) => {
-                self.ir.for_client(Client { namespace: self.namespace, labels: &pod.labels })
-            }
+            Role::Sidecar(Some(pod)) => self.ir.for_client(Client {
+                namespace: self.namespace,
+                labels: &pod.labels,
+            }),
             // A standalone Envoy states its labels itself, so they must not select a DestinationRule with a Secret.
-            _ => self.ir.for_client(Client { namespace: self.namespace, ..Client::UNKNOWN }),
+            _ => self.ir.for_client(Client {
+                namespace: self.namespace,
+                ..Client::UNKNOWN
+            }),
         }
     }
 
@@ -97,11 +118,13 @@ impl<'a> Proxy<'a> {
                 // Any DestinationRule of the namespace could select the pod.
                 let classes = self.ir.scoped.0.client_backends.iter();
                 let own = classes.filter(|(class, _)| self.namespace == Some(&class.namespace));
-                own.flat_map(|(_, all)| all.values()).all(|backend| !backend.is_waiting())
+                own.flat_map(|(_, all)| all.values())
+                    .all(|backend| !backend.is_waiting())
             }
-            Role::Sidecar(Some(_)) | Role::Standalone(_) => {
-                self.view().own_backends().all(|backend| !backend.is_waiting())
-            }
+            Role::Sidecar(Some(_)) | Role::Standalone(_) => self
+                .view()
+                .own_backends()
+                .all(|backend| !backend.is_waiting()),
         }
     }
 
@@ -113,7 +136,10 @@ impl<'a> Proxy<'a> {
             Role::Sidecar(None) => PortSet::all(),
             _ => PortSet::default(),
         };
-        let policies = self.class().map(|class| self.ir.policies.get(&class)).unwrap_or_default();
+        let policies = self
+            .class()
+            .map(|class| self.ir.policies.get(&class))
+            .unwrap_or_default();
         ConnectionChecks {
             trust: Arc::clone(self.ir.trust()),
             exports: Arc::default(),
@@ -150,7 +176,9 @@ impl<'a> Proxy<'a> {
             Role::Sidecar(pod) => Some(Arc::clone(&pod?.info)),
             Role::Ingress(found) => {
                 let (deployment, gateway) = found?;
-                let WorkloadClass::Ingress(_, target) = &gateway.class else { return None };
+                let WorkloadClass::Ingress(_, target) = &gateway.class else {
+                    return None;
+                };
                 let (namespace, name) = deployment.split_once('/')?;
                 Some(WorkloadInfo::new(name, namespace, target.labels()).into())
             }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_policy::{AliasRoutes, Client, Destination, HashKey, PortRoute, PortRoutes, ServiceRoutes};
+use agent_policy::{
+    AliasRoutes, Client, Destination, HashKey, PortRoute, PortRoutes, ServiceRoutes,
+};
 use federation_model::ServiceId;
 
 use crate::{BackendId, Catalog, ClientHashing, Origin, Unresolved};
@@ -54,17 +56,30 @@ impl Routes {
         });
         let aliases: Vec<_> = aliases.filter(|alias| !alias.rules.0.is_empty()).collect();
         let origin = Origin::Service(port.domain, port.port.port);
-        let all = rules.0.iter().chain(aliases.iter().flat_map(|alias| &alias.rules.0));
+        let all = rules
+            .0
+            .iter()
+            .chain(aliases.iter().flat_map(|alias| &alias.rules.0));
         let destinations: BTreeMap<_, _> = all
             .flat_map(|rule| rule.action.destinations())
             .map(|to| (to.clone(), catalog.resolve(to, origin)))
             .collect();
-        let hashes = destinations
-            .iter()
-            .filter_map(|(to, id)| Some((to.clone(), catalog.hash_key(id.as_ref().ok()?)?.clone())));
-        let client_hashing = destinations.values().flatten().chain([port]).filter_map(|id| {
-            Some((id.clone(), catalog.get(id.domain, &id.port.service)?.client_hashing.clone()?))
+        let hashes = destinations.iter().filter_map(|(to, id)| {
+            Some((to.clone(), catalog.hash_key(id.as_ref().ok()?)?.clone()))
         });
+        let client_hashing = destinations
+            .values()
+            .flatten()
+            .chain([port])
+            .filter_map(|id| {
+                Some((
+                    id.clone(),
+                    catalog
+                        .get(id.domain, &id.port.service)?
+                        .client_hashing
+                        .clone()?,
+                ))
+            });
         Self {
             destination_hashes: hashes.collect(),
             client_hashing: client_hashing.collect(),
@@ -103,7 +118,10 @@ impl Routes {
                 .or_else(|| common.cloned())
         };
         key(port, self.hash.as_ref()).or_else(|| {
-            rule?.action.destinations().find_map(|to| key(self.backend(to)?, self.destination_hashes.get(to)))
+            rule?
+                .action
+                .destinations()
+                .find_map(|to| key(self.backend(to)?, self.destination_hashes.get(to)))
         })
     }
 
@@ -120,17 +138,29 @@ impl Routes {
         });
         let mut rules = applicable.peekable();
         rules.peek()?;
-        Some(rules.flat_map(|rule| rule.action.destinations()).filter_map(|to| self.backend(to)).collect())
+        Some(
+            rules
+                .flat_map(|rule| rule.action.destinations())
+                .filter_map(|to| self.backend(to))
+                .collect(),
+        )
     }
 
     /// The backends that get mirrored requests.
     pub fn mirrors(&self) -> impl Iterator<Item = &BackendId> {
-        let forwards =
-            self.all_rules().flat_map(|rules| &rules.0).filter_map(|rule| rule.action.as_forward());
-        forwards.flat_map(|forward| &forward.mirrors).filter_map(|mirror| self.backend(&mirror.to))
+        let forwards = self
+            .all_rules()
+            .flat_map(|rules| &rules.0)
+            .filter_map(|rule| rule.action.as_forward());
+        forwards
+            .flat_map(|forward| &forward.mirrors)
+            .filter_map(|mirror| self.backend(&mirror.to))
     }
 
     fn all_rules(&self) -> impl Iterator<Item = &PortRoutes> {
-        self.aliases.iter().map(|alias| &alias.rules).chain([&self.rules])
+        self.aliases
+            .iter()
+            .map(|alias| &alias.rules)
+            .chain([&self.rules])
     }
 }

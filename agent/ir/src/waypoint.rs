@@ -77,7 +77,9 @@ impl Waypoint {
             trust_domain: self.id.trust_domain().clone(),
             expect: ExpectedPeer::OneOf([self.id.clone()].into()),
         };
-        self.endpoints.iter().map(move |address| Endpoint::new(*address, cluster.clone(), via.clone()))
+        self.endpoints
+            .iter()
+            .map(move |address| Endpoint::new(*address, cluster.clone(), via.clone()))
     }
 
     /// Whether a local endpoint lets it name the client. Any other pod takes the waypoint for the client.
@@ -89,7 +91,8 @@ impl Waypoint {
 impl Ir {
     /// The waypoint that the labels of an ambient pod name, if it exists.
     pub fn waypoint(&self, pod: &Workload) -> Option<&Arc<Waypoint>> {
-        self.waypoints.get(&(pod.namespace.clone(), pod.labels.get(USE_WAYPOINT)?.clone()))
+        self.waypoints
+            .get(&(pod.namespace.clone(), pod.labels.get(USE_WAYPOINT)?.clone()))
     }
 
     /// The waypoint that routes the requests of ambient clients to a service port. Unless it follows Istio, it must serve the local
@@ -100,7 +103,9 @@ impl Ir {
         }
         let namespace = &id.port.service.namespace;
         let local = self.waypoints.range((namespace.clone(), String::new())..);
-        let mut local = local.take_while(|((own, _), _)| own == namespace).map(|(_, waypoint)| waypoint);
+        let mut local = local
+            .take_while(|((own, _), _)| own == namespace)
+            .map(|(_, waypoint)| waypoint);
         if let Some(waypoint) = local.find(|waypoint| waypoint.routed.contains_key(id)) {
             return self.needs_routing(waypoint, id)?.then_some(waypoint);
         }
@@ -110,17 +115,24 @@ impl Ir {
         let destinations = routes.and_then(|routes| routes.backends_of(view.client));
         let needs_routes = destinations.is_some() || self.catalog.hash_key(id).is_some();
         let app = backend.port.app;
-        if app == AppProtocol::Tcp || backend.pod().is_some() || (!needs_routes && app != AppProtocol::Http2)
+        if app == AppProtocol::Tcp
+            || backend.pod().is_some()
+            || (!needs_routes && app != AppProtocol::Http2)
         {
             return None;
         }
         let mut local = Vec::new();
         for to in destinations.into_iter().flatten().chain([id]) {
-            if to.domain == Domain::External || to.port.service.namespace != id.port.service.namespace {
+            if to.domain == Domain::External
+                || to.port.service.namespace != id.port.service.namespace
+            {
                 return None;
             }
             let (port, before) = (&view.backend(to)?.port, local.len());
-            local.extend(port.endpoints().filter(|endpoint| endpoint.cluster == self.trust().cluster));
+            local.extend(
+                port.endpoints()
+                    .filter(|endpoint| endpoint.cluster == self.trust().cluster),
+            );
             if local.len() == before && port.endpoints().next().is_some() {
                 return None;
             }
@@ -135,11 +147,20 @@ impl Ir {
     fn needs_routing(&self, waypoint: &Waypoint, id: &BackendId) -> Option<bool> {
         let (view, routes) = (self.for_waypoints(), self.own_routes(id));
         let backend = view.backend(id)?;
-        let destinations = routes.as_ref().and_then(|routes| routes.backends_of(view.client));
+        let destinations = routes
+            .as_ref()
+            .and_then(|routes| routes.backends_of(view.client));
         let is_only_enforcer = || {
-            let policies = waypoint.routed.get(id).map(|class| self.policies.get(class)).unwrap_or_default();
+            let policies = waypoint
+                .routed
+                .get(id)
+                .map(|class| self.policies.get(class))
+                .unwrap_or_default();
             (policies.http != Authorization::default() || !policies.authentications.is_empty())
-                && backend.port.endpoints().any(|endpoint| endpoint.via == Via::Plain)
+                && backend
+                    .port
+                    .endpoints()
+                    .any(|endpoint| endpoint.via == Via::Plain)
         };
         let has_work = destinations.is_some()
             || backend.port.app == AppProtocol::Http2
@@ -154,9 +175,14 @@ impl Ir {
                 return None;
             }
             let backend = view.backend(to)?;
-            let (usable, others): (Vec<_>, Vec<_>) =
-                backend.port.endpoints().partition(|endpoint| self.can_route(waypoint, backend, endpoint));
-            if others.iter().any(|endpoint| usable.is_empty() || endpoint.cluster == self.trust().cluster) {
+            let (usable, others): (Vec<_>, Vec<_>) = backend
+                .port
+                .endpoints()
+                .partition(|endpoint| self.can_route(waypoint, backend, endpoint));
+            if others
+                .iter()
+                .any(|endpoint| usable.is_empty() || endpoint.cluster == self.trust().cluster)
+            {
                 return Some(false);
             }
         }
@@ -171,7 +197,9 @@ impl Ir {
         if !routes.aliases.is_empty() || !routes.rules.0.iter().all(is_own) {
             let routes = Arc::make_mut(&mut routes);
             routes.rules.0.retain(is_own);
-            routes.aliases.retain(|alias| alias.rules.0.iter().all(is_own));
+            routes
+                .aliases
+                .retain(|alias| alias.rules.0.iter().all(is_own));
         }
         Some(routes)
     }
@@ -183,7 +211,11 @@ impl Ir {
             if !self.can_route(waypoint, original, &endpoint) {
                 return None;
             }
-            if let Some(remote) = endpoint.remote.as_ref().and_then(|remote| remote.for_waypoint()) {
+            if let Some(remote) = endpoint
+                .remote
+                .as_ref()
+                .and_then(|remote| remote.for_waypoint())
+            {
                 (endpoint.address, endpoint.remote) = (remote.placeholder(), Some(remote.into()));
             }
             Some(endpoint)
@@ -199,12 +231,17 @@ impl Ir {
     fn can_route(&self, waypoint: &Waypoint, backend: &Backend, endpoint: &Endpoint) -> bool {
         if endpoint.cluster != self.trust().cluster {
             return waypoint.follows_istio
-                && endpoint.remote.as_ref().is_some_and(|remote| remote.for_waypoint().is_some());
+                && endpoint
+                    .remote
+                    .as_ref()
+                    .is_some_and(|remote| remote.for_waypoint().is_some());
         }
         if waypoint.serves(endpoint) {
             return true;
         }
-        let Some(pod) = &endpoint.workload else { return false };
+        let Some(pod) = &endpoint.workload else {
+            return false;
+        };
         if !waypoint.follows_istio
             || pod.mode == DataPlaneMode::Gateway
             || backend.policy.origination().is_some()
@@ -217,6 +254,9 @@ impl Ir {
         let policies = self.policies.get(&pod.class());
         let is_checked = pod.mode == DataPlaneMode::Ambient || endpoint.via == Via::Plain;
         !policies.http.reads_addresses()
-            && (is_checked || !policies.http.favors(&self.trust().trust_domain, &waypoint.id, None))
+            && (is_checked
+                || !policies
+                    .http
+                    .favors(&self.trust().trust_domain, &waypoint.id, None))
     }
 }

@@ -117,7 +117,9 @@ impl Workload {
 
     /// Whether it is a virtual machine.
     pub fn is_machine(&self) -> bool {
-        self.network.as_ref().is_some_and(|network| network.machine.is_some())
+        self.network
+            .as_ref()
+            .is_some_and(|network| network.machine.is_some())
     }
 
     /// What selects its policies.
@@ -146,7 +148,10 @@ impl Workloads {
             let key = workload.key();
             let workload = crate::memo::reuse(last.get(&key), workload);
             for address in &workload.addresses {
-                if all.at(*address).is_none_or(|other| other.mode <= workload.mode) {
+                if all
+                    .at(*address)
+                    .is_none_or(|other| other.mode <= workload.mode)
+                {
                     all.by_address.insert(*address, Arc::clone(&workload));
                 }
             }
@@ -167,12 +172,16 @@ impl Workloads {
 
     /// The workload with an address, if it has a sidecar or a node proxy.
     pub fn peer(&self, address: IpAddr) -> Option<&Arc<Workload>> {
-        self.at(address).filter(|workload| workload.mode.has_proxy())
+        self.at(address)
+            .filter(|workload| workload.mode.has_proxy())
     }
 
     /// The workloads with a sidecar or a node proxy, by their addresses.
     pub fn peers(&self) -> impl Iterator<Item = (IpAddr, &Arc<Workload>)> {
-        let peers = self.by_address.iter().filter(|(_, workload)| workload.mode.has_proxy());
+        let peers = self
+            .by_address
+            .iter()
+            .filter(|(_, workload)| workload.mode.has_proxy());
         peers.map(|(address, workload)| (*address, workload))
     }
 

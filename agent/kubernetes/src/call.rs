@@ -93,14 +93,20 @@ impl Response {
         if self.status.is_success() {
             return Ok(self);
         }
-        Err(RequestError::Rejected { status: self.status.as_u16(), message: self.error_status().message })
+        Err(RequestError::Rejected {
+            status: self.status.as_u16(),
+            message: self.error_status().message,
+        })
     }
 
     /// The error in the body. If there is none, its message is that of the HTTP status.
     pub(crate) fn error_status(&self) -> ErrorStatus {
         let mut error = ErrorStatus::parse(&self.body);
         if error.message.is_empty() {
-            self.status.canonical_reason().unwrap_or("no reason given").clone_into(&mut error.message);
+            self.status
+                .canonical_reason()
+                .unwrap_or("no reason given")
+                .clone_into(&mut error.message);
         }
         truncate(&mut error.message, MAX_MESSAGE);
         error
@@ -108,7 +114,8 @@ impl Response {
 
     /// The delay that the server requests, in the header or in the body.
     pub(crate) fn retry_after(&self) -> Option<Duration> {
-        self.retry_after_header.or_else(|| ErrorStatus::parse(&self.body).retry_after())
+        self.retry_after_header
+            .or_else(|| ErrorStatus::parse(&self.body).retry_after())
     }
 
     /// Parses the object in the body.
@@ -133,7 +140,9 @@ pub(crate) async fn call(
         .header(header::ACCEPT, accept)
         .body(body.into())
         .map_err(CallError::Path)?;
-    tokio::time::timeout(TIMEOUT, send(client, request)).await.unwrap_or(Err(CallError::Timeout))
+    tokio::time::timeout(TIMEOUT, send(client, request))
+        .await
+        .unwrap_or(Err(CallError::Timeout))
 }
 
 /// Sends a GET request.
@@ -148,19 +157,36 @@ pub(crate) async fn patch(
     content_type: &'static str,
     body: &Value,
 ) -> Result<Response, CallError> {
-    call(client, Method::PATCH, path, content_type, JSON, body.to_string().into_bytes()).await
+    call(
+        client,
+        Method::PATCH,
+        path,
+        content_type,
+        JSON,
+        body.to_string().into_bytes(),
+    )
+    .await
 }
 
 async fn send(client: &Client, request: Request<Body>) -> Result<Response, CallError> {
-    let response = client.send(request).await.map_err(|error| CallError::Transport(Box::new(error)))?;
+    let response = client
+        .send(request)
+        .await
+        .map_err(|error| CallError::Transport(Box::new(error)))?;
     let status = response.status();
     let retry_after_header = retry_after_header(response.headers());
-    let body = Limited::new(response.into_body(), MAX_RESPONSE).collect().await;
+    let body = Limited::new(response.into_body(), MAX_RESPONSE)
+        .collect()
+        .await;
     let body = body.map_err(|error| match error.downcast::<LengthLimitError>() {
         Ok(_) => CallError::TooLarge,
         Err(error) => CallError::Cut(error),
     })?;
-    Ok(Response { status, retry_after_header, body: body.to_bytes() })
+    Ok(Response {
+        status,
+        retry_after_header,
+        body: body.to_bytes(),
+    })
 }
 
 /// Shortens `text` to at most `max` bytes, at a character boundary.
@@ -174,15 +200,25 @@ mod tests {
 
     fn response(status: u16, body: &str) -> Response {
         let body = Bytes::copy_from_slice(body.as_bytes());
-        Response { status: StatusCode::from_u16(status).unwrap(), retry_after_header: None, body }
+        Response {
+            status: StatusCode::from_u16(status).unwrap(),
+            retry_after_header: None,
+            body,
+        }
     }
 
     #[test]
     fn error_status_comes_from_the_body_or_the_http_status() {
         let body = r#"{"kind":"Status","message":"no","reason":"Forbidden","details":{"causes":[{"reason":"NamespaceTerminating"}]}}"#;
         let error = response(403, body).error_status();
-        assert_eq!((error.message.as_str(), error.namespace_terminating()), ("no", true));
-        assert_eq!(response(404, "404 page not found").error_status().message, "Not Found");
+        assert_eq!(
+            (error.message.as_str(), error.namespace_terminating()),
+            ("no", true)
+        );
+        assert_eq!(
+            response(404, "404 page not found").error_status().message,
+            "Not Found"
+        );
         let body = r#"{"message":"x","details":{"kind":"namespaces","causes":null}}"#;
         assert!(response(404, body).error_status().is_about_namespace());
     }

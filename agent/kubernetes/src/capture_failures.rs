@@ -32,7 +32,9 @@ pub async fn run(
                 Ok(pods) => {
                     send_if_changed(&found, pods.into_iter().filter_map(failure).collect());
                 }
-                Err(error) => tracing::debug!(%error, "cannot list the pods of the capture DaemonSet"),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot list the pods of the capture DaemonSet")
+                }
             }
             tokio::time::sleep(INTERVAL).await;
         }
@@ -46,15 +48,24 @@ pub async fn run(
 }
 
 fn failure(pod: Pod) -> Option<(String, String)> {
-    let test =
-        pod.status?.init_container_statuses?.into_iter().find(|container| container.name == "self-test")?;
-    let last = test.state.and_then(|state| state.terminated).or_else(|| test.last_state?.terminated)?;
+    let test = pod
+        .status?
+        .init_container_statuses?
+        .into_iter()
+        .find(|container| container.name == "self-test")?;
+    let last = test
+        .state
+        .and_then(|state| state.terminated)
+        .or_else(|| test.last_state?.terminated)?;
     if last.exit_code == 0 {
         return None;
     }
     let log = last.message.or(last.reason).unwrap_or_default();
     let cause = log.trim().trim_start_matches("isthmus-agent: ");
-    Some((pod.spec?.node_name?, format!("no pod with a sidecar can start: {cause}")))
+    Some((
+        pod.spec?.node_name?,
+        format!("no pod with a sidecar can start: {cause}"),
+    ))
 }
 
 #[cfg(test)]
@@ -68,10 +79,14 @@ mod tests {
         let ended = |code| json!({"terminated": {"exitCode": code, "message": "isthmus-agent: the cause\n"}});
         let of = |state: Value, last: Value| {
             let test = json!({"name": "self-test", "state": state, "lastState": last});
-            let pod = json!({"spec": {"nodeName": "a"}, "status": {"initContainerStatuses": [test]}});
+            let pod =
+                json!({"spec": {"nodeName": "a"}, "status": {"initContainerStatuses": [test]}});
             failure(serde_json::from_value(pod).unwrap())
         };
-        let failed = Some(("a".to_owned(), "no pod with a sidecar can start: the cause".to_owned()));
+        let failed = Some((
+            "a".to_owned(),
+            "no pod with a sidecar can start: the cause".to_owned(),
+        ));
         assert_eq!(of(json!({"running": {}}), json!({})), None);
         assert_eq!(of(ended(3), json!({})), failed);
         assert_eq!(of(json!({"waiting": {}}), ended(3)), failed);

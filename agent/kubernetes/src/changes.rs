@@ -31,14 +31,25 @@ struct Watch {
 impl Changes {
     /// Watches the objects with this name in a collection, such as `/api/v1/configmaps`.
     pub fn of_name(client: Client, collection: &str, name: &str) -> Self {
-        Self::of_selection(client, &format!("{collection}?fieldSelector=metadata.name%3D{name}"))
+        Self::of_selection(
+            client,
+            &format!("{collection}?fieldSelector=metadata.name%3D{name}"),
+        )
     }
 
     /// Watches a collection with a query.
     pub(crate) fn of_selection(client: Client, selection: &str) -> Self {
-        let url = format!("{selection}&watch=1&timeoutSeconds={}", WATCH_TIME.as_secs());
+        let url = format!(
+            "{selection}&watch=1&timeoutSeconds={}",
+            WATCH_TIME.as_secs()
+        );
         let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
-        let watch = Watch { client, url, events: None, backoff };
+        let watch = Watch {
+            client,
+            url,
+            events: None,
+            backoff,
+        };
         Self(stream::unfold(watch, Watch::next).boxed())
     }
 
@@ -68,8 +79,14 @@ impl Watch {
 
     /// Callers report errors when they read the objects.
     async fn open(&mut self) -> Option<Body> {
-        let request = Request::get(&self.url).header(ACCEPT, METADATA).body(Body::empty()).ok()?;
-        let response = timeout(Duration::from_secs(30), self.client.send(request)).await.ok()?.ok()?;
+        let request = Request::get(&self.url)
+            .header(ACCEPT, METADATA)
+            .body(Body::empty())
+            .ok()?;
+        let response = timeout(Duration::from_secs(30), self.client.send(request))
+            .await
+            .ok()?
+            .ok()?;
         response.status().is_success().then(|| response.into_body())
     }
 }

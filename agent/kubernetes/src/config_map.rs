@@ -53,8 +53,14 @@ pub async fn publish(
     let path = format!("/api/v1/namespaces/{namespace}/configmaps/{name}");
     let current = call::get(client, &path).await.map_err(RequestError::from)?;
     if current.status != StatusCode::NOT_FOUND {
-        let current: ConfigMap = current.require_success()?.object().map_err(RequestError::from)?;
-        if files.iter().all(|(key, text)| current.data.get(*key) == Some(text)) {
+        let current: ConfigMap = current
+            .require_success()?
+            .object()
+            .map_err(RequestError::from)?;
+        if files
+            .iter()
+            .all(|(key, text)| current.data.get(*key) == Some(text))
+        {
             return Ok(false);
         }
     }
@@ -65,7 +71,10 @@ pub async fn publish(
         "metadata": {"name": name, "namespace": namespace},
         "data": files,
     });
-    call::patch(client, &path, call::APPLY, &body).await.map_err(RequestError::from)?.require_success()?;
+    call::patch(client, &path, call::APPLY, &body)
+        .await
+        .map_err(RequestError::from)?
+        .require_success()?;
     Ok(true)
 }
 

@@ -58,7 +58,9 @@ pub enum ConnectError {
     )]
     Credentials,
     /// A context without a kubeconfig.
-    #[error("context {context:?} is set without a kubeconfig; set source.kubernetes.kubeconfig as well")]
+    #[error(
+        "context {context:?} is set without a kubeconfig; set source.kubernetes.kubeconfig as well"
+    )]
     ContextAlone {
         /// The context.
         context: String,
@@ -82,7 +84,11 @@ pub enum ConnectError {
 pub async fn connect(options: &ClientOptions) -> Result<Client, ConnectError> {
     let mut config = match (&options.kubeconfig, &options.context) {
         (Some(path), context) => from_file(path, context.clone()).await?,
-        (None, Some(context)) => return Err(ConnectError::ContextAlone { context: context.clone() }),
+        (None, Some(context)) => {
+            return Err(ConnectError::ContextAlone {
+                context: context.clone(),
+            });
+        }
         (None, None) => Config::incluster().map_err(ConnectError::NotInCluster)?,
     };
     config.connect_timeout = Some(CONNECT_TIMEOUT);
@@ -96,17 +102,31 @@ pub async fn connect(options: &ClientOptions) -> Result<Client, ConnectError> {
 
 async fn from_file(path: &Path, context: Option<String>) -> Result<Config, ConnectError> {
     let error = |source| match source {
-        KubeconfigError::Parse(_) => ConnectError::NotAKubeconfig { path: path.to_owned() },
-        source => ConnectError::Kubeconfig { path: path.to_owned(), source },
+        KubeconfigError::Parse(_) => ConnectError::NotAKubeconfig {
+            path: path.to_owned(),
+        },
+        source => ConnectError::Kubeconfig {
+            path: path.to_owned(),
+            source,
+        },
     };
     let mut kubeconfig = Kubeconfig::read_from(path).map_err(error)?;
-    for cluster in kubeconfig.clusters.iter_mut().filter_map(|named| named.cluster.as_mut()) {
+    for cluster in kubeconfig
+        .clusters
+        .iter_mut()
+        .filter_map(|named| named.cluster.as_mut())
+    {
         if cluster.proxy_url.as_deref().is_none_or(str::is_empty) {
             cluster.proxy_url = Some(NO_PROXY_URL.to_owned());
         }
     }
-    let options = KubeConfigOptions { context, ..KubeConfigOptions::default() };
-    let mut config = Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(error)?;
+    let options = KubeConfigOptions {
+        context,
+        ..KubeConfigOptions::default()
+    };
+    let mut config = Config::from_custom_kubeconfig(kubeconfig, &options)
+        .await
+        .map_err(error)?;
     config.proxy_url.take_if(|url| *url == NO_PROXY_URL);
     Ok(config)
 }
@@ -119,7 +139,9 @@ pub async fn probe(client: &Client) -> Result<String, ApiServerError> {
     match tokio::time::timeout(2 * CONNECT_TIMEOUT, client.apiserver_version()).await {
         Ok(Ok(version)) => Ok(version.git_version),
         Ok(Err(error)) => Err(ApiServerError::from_kube(&error)),
-        Err(_) => Err(ApiServerError::Unreachable { detail: "the request timed out".to_owned() }),
+        Err(_) => Err(ApiServerError::Unreachable {
+            detail: "the request timed out".to_owned(),
+        }),
     }
 }
 

@@ -44,18 +44,27 @@ impl ErrorStatus {
 
     /// Whether the namespace is terminating, so that nothing can be created in it.
     pub(crate) fn namespace_terminating(&self) -> bool {
-        let causes = self.details.iter().flat_map(|details| details.causes.iter().flatten());
-        causes.into_iter().any(|cause| cause.reason == "NamespaceTerminating")
+        let causes = self
+            .details
+            .iter()
+            .flat_map(|details| details.causes.iter().flatten());
+        causes
+            .into_iter()
+            .any(|cause| cause.reason == "NamespaceTerminating")
     }
 
     /// For 404: whether the namespace is missing.
     pub(crate) fn is_about_namespace(&self) -> bool {
-        self.details.as_ref().is_some_and(|details| details.kind == "namespaces")
+        self.details
+            .as_ref()
+            .is_some_and(|details| details.kind == "namespaces")
     }
 
     /// For 404: whether an object is missing. Otherwise the kind is not served.
     pub(crate) fn is_about_object(&self) -> bool {
-        self.details.as_ref().is_some_and(|details| !details.name.is_empty())
+        self.details
+            .as_ref()
+            .is_some_and(|details| !details.name.is_empty())
     }
 
     /// The delay that the body requests.
@@ -67,7 +76,13 @@ impl ErrorStatus {
 
 /// The delay in the header `Retry-After`. The API server sends seconds, never a date.
 pub(crate) fn retry_after_header(headers: &HeaderMap) -> Option<Duration> {
-    let seconds = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim().parse().ok()?;
+    let seconds = headers
+        .get(header::RETRY_AFTER)?
+        .to_str()
+        .ok()?
+        .trim()
+        .parse()
+        .ok()?;
     Some(Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
 }
 
@@ -79,8 +94,12 @@ mod tests {
     fn retry_after_is_bounded() {
         let status = ErrorStatus::parse(br#"{"details":{"retryAfterSeconds":99999}}"#);
         assert_eq!(status.retry_after(), Some(MAX_RETRY_AFTER));
-        let headers = HeaderMap::from_iter([(header::RETRY_AFTER, http::HeaderValue::from(99_999))]);
+        let headers =
+            HeaderMap::from_iter([(header::RETRY_AFTER, http::HeaderValue::from(99_999))]);
         assert_eq!(retry_after_header(&headers), Some(MAX_RETRY_AFTER));
-        assert_eq!(ErrorStatus::parse(b"404 page not found").retry_after(), None);
+        assert_eq!(
+            ErrorStatus::parse(b"404 page not found").retry_after(),
+            None
+        );
     }
 }

@@ -18,7 +18,10 @@ pub(crate) struct Events {
 
 impl Events {
     pub(crate) fn new(client: Client) -> Self {
-        Self { recorder: recorder(&client), client }
+        Self {
+            recorder: recorder(&client),
+            client,
+        }
     }
 
     /// Warns about `object`. `reason` and `action` are CamelCase. A failure is only logged.
@@ -44,12 +47,21 @@ impl Events {
             result = self.recorder.publish(&event, object).await;
         }
         if let Err(error) = result {
-            tracing::warn!(error = &error as &dyn std::error::Error, "cannot create an Event");
+            tracing::warn!(
+                error = &error as &dyn std::error::Error,
+                "cannot create an Event"
+            );
         }
     }
 }
 
 fn recorder(client: &Client) -> Recorder {
     let controller = "isthmus.dev/agent".to_owned();
-    Recorder::new(client.clone(), Reporter { controller, instance: Some(FIELD_MANAGER.to_owned()) })
+    Recorder::new(
+        client.clone(),
+        Reporter {
+            controller,
+            instance: Some(FIELD_MANAGER.to_owned()),
+        },
+    )
 }

@@ -133,7 +133,9 @@ impl Election {
                 }
             }
             let is_follower = !self.role.borrow().publishes();
-            let expires_at = seen.expires_at().filter(|at| is_follower && *at > Instant::now());
+            let expires_at = seen
+                .expires_at()
+                .filter(|at| is_follower && *at > Instant::now());
             tokio::select! {
                 () = sleep_until(expires_at.into_iter().fold(started + INTERVAL, Instant::min)) => {}
                 () = changes.next(), if is_follower => {}
@@ -154,7 +156,10 @@ impl Election {
             }
             spec.holder_identity = Some(self.own.name.clone());
             spec.acquire_time = Some(now.clone());
-            spec.lease_transitions = Some(spec.lease_transitions.map_or(0, |count| count.saturating_add(1)));
+            spec.lease_transitions = Some(
+                spec.lease_transitions
+                    .map_or(0, |count| count.saturating_add(1)),
+            );
         }
         spec.renew_time = Some(now);
         spec.lease_duration_seconds = DURATION.as_secs().try_into().ok();
@@ -194,17 +199,24 @@ impl Election {
             None => (Method::POST, self.collection()),
         };
         let body = serde_json::to_vec(&lease).map_err(CallError::Unreadable)?;
-        let response = call::call(&self.client, method, &path, call::JSON, call::JSON, body).await?;
+        let response =
+            call::call(&self.client, method, &path, call::JSON, call::JSON, body).await?;
         Ok(response.status != StatusCode::CONFLICT && response.require_success().map(|_| true)?)
     }
 
     fn collection(&self) -> String {
-        format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases", self.namespace)
+        format!(
+            "/apis/coordination.k8s.io/v1/namespaces/{}/leases",
+            self.namespace
+        )
     }
 }
 
 /// Runs beside the requests, because they can take longer than the deadline.
-async fn step_back_without_renewal(mut renewed_at: watch::Receiver<Instant>, role: watch::Sender<Role>) {
+async fn step_back_without_renewal(
+    mut renewed_at: watch::Receiver<Instant>,
+    role: watch::Sender<Role>,
+) {
     while renewed_at.changed().await.is_ok() {
         let deadline = *renewed_at.borrow() + RENEW_DEADLINE;
         tokio::select! {
@@ -218,6 +230,8 @@ async fn step_back_without_renewal(mut renewed_at: watch::Receiver<Instant>, rol
 
 impl std::fmt::Debug for Election {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Election").field("own", &self.own).finish_non_exhaustive()
+        f.debug_struct("Election")
+            .field("own", &self.own)
+            .finish_non_exhaustive()
     }
 }

@@ -34,12 +34,19 @@ pub struct MachineEntry {
 
 /// Seconds since 1970.
 pub fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_secs()
 }
 
 impl Entry {
     fn annotation(&self, name: &str) -> Option<&str> {
-        self.metadata.annotations.as_ref()?.get(name).map(String::as_str)
+        self.metadata
+            .annotations
+            .as_ref()?
+            .get(name)
+            .map(String::as_str)
     }
 }
 
@@ -48,19 +55,28 @@ impl MachineEntry {
     pub async fn grant(&self, client: &Client) -> Result<Option<Grant>, RequestError> {
         let response = call::get(
             client,
-            &format!("/api/v1/namespaces/{}/secrets/{}", self.namespace, secret_name(&self.name)),
+            &format!(
+                "/api/v1/namespaces/{}/secrets/{}",
+                self.namespace,
+                secret_name(&self.name)
+            ),
         )
         .await?;
         if response.status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
         let secret: Secret = response.require_success()?.object()?;
-        Ok(secret.data.and_then(|data| serde_json::from_slice(&data.get(GRANT_KEY)?.0).ok()))
+        Ok(secret
+            .data
+            .and_then(|data| serde_json::from_slice(&data.get(GRANT_KEY)?.0).ok()))
     }
 
     /// Records the key, unless the entry has one. Returns whether it has this one. Of two concurrent calls, one fails with a conflict.
     pub async fn bind_key(&self, client: &Client, hash: &str) -> Result<bool, RequestError> {
-        let entry: Entry = call::get(client, &self.path()).await?.require_success()?.object()?;
+        let entry: Entry = call::get(client, &self.path())
+            .await?
+            .require_success()?
+            .object()?;
         if let Some(known) = entry.annotation(KEY_HASH) {
             return Ok(known == hash);
         }
@@ -74,13 +90,21 @@ impl MachineEntry {
     }
 
     async fn patch(&self, client: &Client, metadata: &Value) -> Result<(), RequestError> {
-        call::patch(client, &self.path(), call::MERGE, &json!({"metadata": metadata}))
-            .await?
-            .require_success()
-            .map(drop)
+        call::patch(
+            client,
+            &self.path(),
+            call::MERGE,
+            &json!({"metadata": metadata}),
+        )
+        .await?
+        .require_success()
+        .map(drop)
     }
 
     fn path(&self) -> String {
-        format!("{API}/namespaces/{}/workloadentries/{}", self.namespace, self.name)
+        format!(
+            "{API}/namespaces/{}/workloadentries/{}",
+            self.namespace, self.name
+        )
     }
 }

@@ -72,20 +72,41 @@ async fn search(
     let mut found = BTreeSet::new();
     for selectors in std::iter::once(OWN).chain(settings.istio_annotations.then_some(ISTIO)) {
         // Any version, so that the API server answers from its cache.
-        let labeled = ListParams::default().match_any().labels(selectors.namespaces);
-        let namespaces = Api::<v1::Namespace>::all(client.clone()).list_metadata(&labeled).await;
-        let namespaces = namespaces.map_err(|error| ApiServerError::from_kube(&error))?.items;
-        let names = namespaces.iter().filter_map(|namespace| namespace.metadata.name.as_deref());
-        let of_namespaces =
-            names.map(|name| (Api::<v1::Pod>::namespaced(client.clone(), name), selectors.pods));
-        for (pods, labels) in of_namespaces.chain([(Api::all(client.clone()), selectors.single_pods)]) {
+        let labeled = ListParams::default()
+            .match_any()
+            .labels(selectors.namespaces);
+        let namespaces = Api::<v1::Namespace>::all(client.clone())
+            .list_metadata(&labeled)
+            .await;
+        let namespaces = namespaces
+            .map_err(|error| ApiServerError::from_kube(&error))?
+            .items;
+        let names = namespaces
+            .iter()
+            .filter_map(|namespace| namespace.metadata.name.as_deref());
+        let of_namespaces = names.map(|name| {
+            (
+                Api::<v1::Pod>::namespaced(client.clone(), name),
+                selectors.pods,
+            )
+        });
+        for (pods, labels) in
+            of_namespaces.chain([(Api::all(client.clone()), selectors.single_pods)])
+        {
             let without = ListParams::default()
                 .match_any()
                 .limit(MAX_PODS)
                 .labels(&format!("!{SIDECAR_LABEL},{labels}"))
                 .fields("status.phase=Running");
-            let pods = pods.list(&without).await.map_err(|error| ApiServerError::from_kube(&error))?;
-            found.extend(pods.items.iter().filter_map(|pod| name_if_missing(pod, settings, system)));
+            let pods = pods
+                .list(&without)
+                .await
+                .map_err(|error| ApiServerError::from_kube(&error))?;
+            found.extend(
+                pods.items
+                    .iter()
+                    .filter_map(|pod| name_if_missing(pod, settings, system)),
+            );
         }
     }
     Ok(found)

@@ -33,7 +33,9 @@ pub struct WaitingPod {
 /// Publishes the waiting pods of a node, for ever.
 pub async fn run(client: Client, node: String, waiting: watch::Sender<WaitingPods>) {
     let pods = Api::all(client);
-    let selected = WatchParams::default().fields(&format!("spec.nodeName={node}")).labels(SIDECAR_LABEL);
+    let selected = WatchParams::default()
+        .fields(&format!("spec.nodeName={node}"))
+        .labels(SIDECAR_LABEL);
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
     loop {
         match follow(&pods, &selected, &waiting, &mut backoff).await {
@@ -53,12 +55,20 @@ async fn follow(
     waiting: &watch::Sender<WaitingPods>,
     backoff: &mut Backoff,
 ) -> Result<(), ApiServerError> {
-    let events = pods.watch(selected, "0").await.map_err(|error| ApiServerError::from_kube(&error))?;
+    let events = pods
+        .watch(selected, "0")
+        .await
+        .map_err(|error| ApiServerError::from_kube(&error))?;
     let mut events = pin!(events);
     // A watch from version 0 begins with all pods.
     waiting.send_replace(WaitingPods::new());
-    let silent = |_| ApiServerError::Unreachable { detail: format!("no data for {} s", SILENCE.as_secs()) };
-    while let Some(event) = tokio::time::timeout(SILENCE, events.next()).await.map_err(silent)? {
+    let silent = |_| ApiServerError::Unreachable {
+        detail: format!("no data for {} s", SILENCE.as_secs()),
+    };
+    while let Some(event) = tokio::time::timeout(SILENCE, events.next())
+        .await
+        .map_err(silent)?
+    {
         let (pod, exists) = match event.map_err(|error| ApiServerError::from_kube(&error))? {
             WatchEvent::Added(pod) | WatchEvent::Modified(pod) => (pod, true),
             WatchEvent::Deleted(pod) => (pod, false),
@@ -79,8 +89,13 @@ async fn follow(
 }
 
 fn waiting_pod(pod: &Pod) -> Option<WaitingPod> {
-    let rules = awaited_rules(&serde_json::to_value(pod).ok()?)?.map_err(|invalid| invalid.to_string());
+    let rules =
+        awaited_rules(&serde_json::to_value(pod).ok()?)?.map_err(|invalid| invalid.to_string());
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    let name = format!("{}/{}", text(&pod.metadata.namespace), text(&pod.metadata.name));
+    let name = format!(
+        "{}/{}",
+        text(&pod.metadata.namespace),
+        text(&pod.metadata.name)
+    );
     Some(WaitingPod { name, rules })
 }

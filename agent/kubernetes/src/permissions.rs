@@ -9,7 +9,9 @@ use k8s_openapi::api::authorization::v1::{
 use kube::api::PostParams;
 use kube::{Api, Client};
 
-use self::Scope::{Cluster, DnsOperator, Ingress, KubeSystem, OwnNamespace, Replicas, Secrets, Sidecars};
+use self::Scope::{
+    Cluster, DnsOperator, Ingress, KubeSystem, OwnNamespace, Replicas, Secrets, Sidecars,
+};
 use crate::connect::ApiServerError;
 
 /// Maximum number of concurrent access reviews.
@@ -66,8 +68,18 @@ pub const LEASE: &str = "isthmus-agent";
 pub const WEBHOOK_SECRET: &str = "isthmus-webhook";
 /// The Secrets with the last valid state: two generations of up to four parts.
 pub const STATE_SECRETS: [[&str; 4]; 2] = [
-    ["isthmus-state-a0", "isthmus-state-a1", "isthmus-state-a2", "isthmus-state-a3"],
-    ["isthmus-state-b0", "isthmus-state-b1", "isthmus-state-b2", "isthmus-state-b3"],
+    [
+        "isthmus-state-a0",
+        "isthmus-state-a1",
+        "isthmus-state-a2",
+        "isthmus-state-a3",
+    ],
+    [
+        "isthmus-state-b0",
+        "isthmus-state-b1",
+        "isthmus-state-b2",
+        "isthmus-state-b3",
+    ],
 ];
 
 const READ: &[&str] = &["get", "list", "watch"];
@@ -93,7 +105,13 @@ const GATEWAY_STATUS: &str = "reports the state of Gateways";
 
 /// All rules.
 pub const RULES: &[Rule] = &[
-    rule(Cluster, "", "namespaces", READ, "imports are created only in existing namespaces"),
+    rule(
+        Cluster,
+        "",
+        "namespaces",
+        READ,
+        "imports are created only in existing namespaces",
+    ),
     rule(
         Cluster,
         "",
@@ -101,8 +119,20 @@ pub const RULES: &[Rule] = &[
         READ,
         "zones of pods, and addresses of the gateways if their Service has the type NodePort",
     ),
-    rule(Cluster, "", "services", WRITE, "reads exported Services; writes the derived Services of imports"),
-    rule(Cluster, "", "services/status", &["patch"], "sets the VIPs of derived Services"),
+    rule(
+        Cluster,
+        "",
+        "services",
+        WRITE,
+        "reads exported Services; writes the derived Services of imports",
+    ),
+    rule(
+        Cluster,
+        "",
+        "services/status",
+        &["patch"],
+        "sets the VIPs of derived Services",
+    ),
     rule(
         Cluster,
         "discovery.k8s.io",
@@ -124,10 +154,34 @@ pub const RULES: &[Rule] = &[
         READ,
         "local clients must not bypass them through the gateways",
     ),
-    rule(Cluster, MCS, "serviceexports", READ, "reads which Services are exported"),
-    rule(Cluster, MCS, "serviceexports/status", &["patch"], "sets the conditions of exports"),
-    rule(Cluster, MCS, "serviceimports", WRITE, "writes the imported services"),
-    rule(Cluster, MCS, "serviceimports/status", &["patch"], "sets the exporters of imports"),
+    rule(
+        Cluster,
+        MCS,
+        "serviceexports",
+        READ,
+        "reads which Services are exported",
+    ),
+    rule(
+        Cluster,
+        MCS,
+        "serviceexports/status",
+        &["patch"],
+        "sets the conditions of exports",
+    ),
+    rule(
+        Cluster,
+        MCS,
+        "serviceimports",
+        WRITE,
+        "writes the imported services",
+    ),
+    rule(
+        Cluster,
+        MCS,
+        "serviceimports/status",
+        &["patch"],
+        "sets the exporters of imports",
+    ),
     rule(
         Cluster,
         "about.k8s.io",
@@ -135,7 +189,13 @@ pub const RULES: &[Rule] = &[
         WRITE,
         "writes the names of the cluster and the clusterset",
     ),
-    rule(Cluster, "isthmus.dev", "failoverpolicies", READ, "reads how traffic fails over to other clusters"),
+    rule(
+        Cluster,
+        "isthmus.dev",
+        "failoverpolicies",
+        READ,
+        "reads how traffic fails over to other clusters",
+    ),
     rule(
         Cluster,
         SECURITY,
@@ -143,44 +203,254 @@ pub const RULES: &[Rule] = &[
         READ,
         "reads which workloads accept connections without mTLS",
     ),
-    rule(Cluster, NETWORKING, "virtualservices", READ, "reads where requests of sidecars and gateways go"),
-    rule(Cluster, NETWORKING, "gateways", READ, "reads what gateways accept"),
-    rule(Cluster, NETWORKING, "destinationrules", READ, "reads how sidecars use services"),
-    rule(Cluster, NETWORKING, "serviceentries", READ, "reads external services"),
-    rule(Cluster, NETWORKING, "workloadentries", READ, "reads the endpoints of external services"),
-    rule(Cluster, NETWORKING, "sidecars", READ, "reads what sidecars may connect to"),
-    rule(Cluster, NETWORKING, "virtualservices/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, NETWORKING, "gateways/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, NETWORKING, "destinationrules/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, NETWORKING, "serviceentries/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, NETWORKING, "workloadentries/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, NETWORKING, "sidecars/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, SECURITY, "authorizationpolicies", READ, "reads authorization policies"),
-    rule(Cluster, SECURITY, "requestauthentications", READ, "reads which tokens workloads accept"),
-    rule(Cluster, "isthmus.dev", "ratelimitpolicies", READ, "reads how many requests workloads accept"),
-    rule(Cluster, SECURITY, "peerauthentications/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, SECURITY, "requestauthentications/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, SECURITY, "authorizationpolicies/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, NETWORKING, "envoyfilters", READ, "reads patches for proxies"),
-    rule(Cluster, NETWORKING, "envoyfilters/status", &["patch"], VALIDATION_STATUS),
+    rule(
+        Cluster,
+        NETWORKING,
+        "virtualservices",
+        READ,
+        "reads where requests of sidecars and gateways go",
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "gateways",
+        READ,
+        "reads what gateways accept",
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "destinationrules",
+        READ,
+        "reads how sidecars use services",
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "serviceentries",
+        READ,
+        "reads external services",
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "workloadentries",
+        READ,
+        "reads the endpoints of external services",
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "sidecars",
+        READ,
+        "reads what sidecars may connect to",
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "virtualservices/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "gateways/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "destinationrules/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "serviceentries/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "workloadentries/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "sidecars/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        SECURITY,
+        "authorizationpolicies",
+        READ,
+        "reads authorization policies",
+    ),
+    rule(
+        Cluster,
+        SECURITY,
+        "requestauthentications",
+        READ,
+        "reads which tokens workloads accept",
+    ),
+    rule(
+        Cluster,
+        "isthmus.dev",
+        "ratelimitpolicies",
+        READ,
+        "reads how many requests workloads accept",
+    ),
+    rule(
+        Cluster,
+        SECURITY,
+        "peerauthentications/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        SECURITY,
+        "requestauthentications/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        SECURITY,
+        "authorizationpolicies/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "envoyfilters",
+        READ,
+        "reads patches for proxies",
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "envoyfilters/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
     rule(Cluster, NETWORKING, "proxyconfigs", READ, UNSUPPORTED),
-    rule(Cluster, NETWORKING, "proxyconfigs/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, NETWORKING, "workloadgroups", READ, "validating WorkloadGroups"),
-    rule(Cluster, NETWORKING, "workloadgroups/status", &["patch"], VALIDATION_STATUS),
+    rule(
+        Cluster,
+        NETWORKING,
+        "proxyconfigs/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "workloadgroups",
+        READ,
+        "validating WorkloadGroups",
+    ),
+    rule(
+        Cluster,
+        NETWORKING,
+        "workloadgroups/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
     rule(Cluster, EXTENSIONS, "wasmplugins", READ, UNSUPPORTED),
-    rule(Cluster, EXTENSIONS, "wasmplugins/status", &["patch"], VALIDATION_STATUS),
+    rule(
+        Cluster,
+        EXTENSIONS,
+        "wasmplugins/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
     rule(Cluster, EXTENSIONS, "trafficextensions", READ, UNSUPPORTED),
-    rule(Cluster, EXTENSIONS, "trafficextensions/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, TELEMETRY, "telemetries", READ, "reads what proxies report"),
-    rule(Cluster, TELEMETRY, "telemetries/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, GATEWAY_API, "httproutes", READ, "reads where requests of sidecars and Gateways go"),
-    rule(Cluster, GATEWAY_API, "grpcroutes", READ, "reads where requests of sidecars and Gateways go"),
-    rule(Cluster, GATEWAY_API, "tlsroutes", READ, "reads where connections of Gateways go"),
-    rule(Cluster, GATEWAY_API, "tcproutes", READ, "reads where connections of Gateways go"),
-    rule(Cluster, GATEWAY_API, "udproutes", READ, "reads where datagrams of Gateways go"),
-    rule(Cluster, GATEWAY_API, "gatewayclasses", READ, "reads which Gateways it manages"),
-    rule(Cluster, GATEWAY_API, "gateways", READ, "reads what Gateways accept"),
-    rule(Cluster, GATEWAY_API, "listenersets", READ, "reads what Gateways accept"),
+    rule(
+        Cluster,
+        EXTENSIONS,
+        "trafficextensions/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        TELEMETRY,
+        "telemetries",
+        READ,
+        "reads what proxies report",
+    ),
+    rule(
+        Cluster,
+        TELEMETRY,
+        "telemetries/status",
+        &["patch"],
+        VALIDATION_STATUS,
+    ),
+    rule(
+        Cluster,
+        GATEWAY_API,
+        "httproutes",
+        READ,
+        "reads where requests of sidecars and Gateways go",
+    ),
+    rule(
+        Cluster,
+        GATEWAY_API,
+        "grpcroutes",
+        READ,
+        "reads where requests of sidecars and Gateways go",
+    ),
+    rule(
+        Cluster,
+        GATEWAY_API,
+        "tlsroutes",
+        READ,
+        "reads where connections of Gateways go",
+    ),
+    rule(
+        Cluster,
+        GATEWAY_API,
+        "tcproutes",
+        READ,
+        "reads where connections of Gateways go",
+    ),
+    rule(
+        Cluster,
+        GATEWAY_API,
+        "udproutes",
+        READ,
+        "reads where datagrams of Gateways go",
+    ),
+    rule(
+        Cluster,
+        GATEWAY_API,
+        "gatewayclasses",
+        READ,
+        "reads which Gateways it manages",
+    ),
+    rule(
+        Cluster,
+        GATEWAY_API,
+        "gateways",
+        READ,
+        "reads what Gateways accept",
+    ),
+    rule(
+        Cluster,
+        GATEWAY_API,
+        "listenersets",
+        READ,
+        "reads what Gateways accept",
+    ),
     rule(
         Cluster,
         GATEWAY_API,
@@ -188,19 +458,82 @@ pub const RULES: &[Rule] = &[
         READ,
         "reads which references between namespaces are allowed",
     ),
-    rule(Cluster, GATEWAY_API, "backendtlspolicies", READ, "reads which services expect TLS from Gateways"),
-    rule(Cluster, "events.k8s.io", "events", &["create", "patch"], "reports changes and problems of objects"),
-    rule(Cluster, "authentication.k8s.io", "tokenreviews", &["create"], "authenticates gateways"),
-    rule(OwnNamespace, "", "secrets", &["create"], "stores the agent's identity"),
-    rule(OwnNamespace, "", "secrets", &["get", "update", "patch"], "stores the agent's identity")
-        .named(IDENTITY_SECRET),
-    rule(OwnNamespace, "", "secrets", &["get"], "reads the join token").named(JOIN_SECRET),
+    rule(
+        Cluster,
+        GATEWAY_API,
+        "backendtlspolicies",
+        READ,
+        "reads which services expect TLS from Gateways",
+    ),
+    rule(
+        Cluster,
+        "events.k8s.io",
+        "events",
+        &["create", "patch"],
+        "reports changes and problems of objects",
+    ),
+    rule(
+        Cluster,
+        "authentication.k8s.io",
+        "tokenreviews",
+        &["create"],
+        "authenticates gateways",
+    ),
+    rule(
+        OwnNamespace,
+        "",
+        "secrets",
+        &["create"],
+        "stores the agent's identity",
+    ),
+    rule(
+        OwnNamespace,
+        "",
+        "secrets",
+        &["get", "update", "patch"],
+        "stores the agent's identity",
+    )
+    .named(IDENTITY_SECRET),
+    rule(
+        OwnNamespace,
+        "",
+        "secrets",
+        &["get"],
+        "reads the join token",
+    )
+    .named(JOIN_SECRET),
     rule(OwnNamespace, "", "configmaps", &["create"], GATEWAY_CA),
-    rule(OwnNamespace, "", "configmaps", &["get", "update", "patch"], GATEWAY_CA).named(CA_CONFIG_MAP),
-    rule(OwnNamespace, "", "services", &["get"], "reads the address of the agent's DNS, for CoreDNS"),
+    rule(
+        OwnNamespace,
+        "",
+        "configmaps",
+        &["get", "update", "patch"],
+        GATEWAY_CA,
+    )
+    .named(CA_CONFIG_MAP),
+    rule(
+        OwnNamespace,
+        "",
+        "services",
+        &["get"],
+        "reads the address of the agent's DNS, for CoreDNS",
+    ),
     rule(Replicas, COORDINATION, "leases", &["create"], ELECTION),
-    rule(Replicas, COORDINATION, "leases", &["get", "watch", "update"], ELECTION).named(LEASE),
-    rule(Replicas, "", "pods", &["list", "watch"], "finds the other replicas and the gateways"),
+    rule(
+        Replicas,
+        COORDINATION,
+        "leases",
+        &["get", "watch", "update"],
+        ELECTION,
+    )
+    .named(LEASE),
+    rule(
+        Replicas,
+        "",
+        "pods",
+        &["list", "watch"],
+        "finds the other replicas and the gateways",
+    ),
     rule(
         Replicas,
         "",
@@ -208,9 +541,22 @@ pub const RULES: &[Rule] = &[
         &["patch"],
         "removes unresponsive agents and gateways from their Services",
     ),
-    rule(Replicas, "", "secrets", &["watch"], "follows the agent's identity").named(IDENTITY_SECRET),
-    rule(Replicas, "", "secrets", &["get", "watch", "patch"], "shares the certificate of the webhook")
-        .named(WEBHOOK_SECRET),
+    rule(
+        Replicas,
+        "",
+        "secrets",
+        &["watch"],
+        "follows the agent's identity",
+    )
+    .named(IDENTITY_SECRET),
+    rule(
+        Replicas,
+        "",
+        "secrets",
+        &["get", "watch", "patch"],
+        "shares the certificate of the webhook",
+    )
+    .named(WEBHOOK_SECRET),
     state_rule(STATE_SECRETS[0][0]),
     state_rule(STATE_SECRETS[0][1]),
     state_rule(STATE_SECRETS[0][2]),
@@ -219,15 +565,52 @@ pub const RULES: &[Rule] = &[
     state_rule(STATE_SECRETS[1][1]),
     state_rule(STATE_SECRETS[1][2]),
     state_rule(STATE_SECRETS[1][3]),
-    rule(Sidecars, "", "pods", READ, "reads the labels of pods, and which have a sidecar"),
-    rule(Sidecars, GATEWAY_API, "httproutes/status", &["patch"], ROUTE_STATUS),
-    rule(Sidecars, GATEWAY_API, "grpcroutes/status", &["patch"], ROUTE_STATUS),
+    rule(
+        Sidecars,
+        "",
+        "pods",
+        READ,
+        "reads the labels of pods, and which have a sidecar",
+    ),
+    rule(
+        Sidecars,
+        GATEWAY_API,
+        "httproutes/status",
+        &["patch"],
+        ROUTE_STATUS,
+    ),
+    rule(
+        Sidecars,
+        GATEWAY_API,
+        "grpcroutes/status",
+        &["patch"],
+        ROUTE_STATUS,
+    ),
     rule(Sidecars, "", "configmaps", &["create"], SIDECAR_CA),
-    rule(Sidecars, "", "configmaps", &["get", "watch", "update", "patch"], SIDECAR_CA).named(CA_CONFIG_MAP),
-    rule(Sidecars, ADMISSION, "mutatingwebhookconfigurations", &["get", "watch", "patch"], WEBHOOK_CA)
-        .named("isthmus-sidecars"),
-    rule(Sidecars, ADMISSION, "validatingwebhookconfigurations", &["get", "watch", "patch"], WEBHOOK_CA)
-        .named("isthmus-validation"),
+    rule(
+        Sidecars,
+        "",
+        "configmaps",
+        &["get", "watch", "update", "patch"],
+        SIDECAR_CA,
+    )
+    .named(CA_CONFIG_MAP),
+    rule(
+        Sidecars,
+        ADMISSION,
+        "mutatingwebhookconfigurations",
+        &["get", "watch", "patch"],
+        WEBHOOK_CA,
+    )
+    .named("isthmus-sidecars"),
+    rule(
+        Sidecars,
+        ADMISSION,
+        "validatingwebhookconfigurations",
+        &["get", "watch", "patch"],
+        WEBHOOK_CA,
+    )
+    .named("isthmus-validation"),
     rule(
         Sidecars,
         ADMISSION,
@@ -235,14 +618,62 @@ pub const RULES: &[Rule] = &[
         &["list"],
         "finds an Istio that validates its resources itself",
     ),
-    rule(Ingress, GATEWAY_API, "gatewayclasses", &["create", "patch"], "creates the GatewayClass isthmus"),
-    rule(Ingress, GATEWAY_API, "gatewayclasses/status", &["patch"], GATEWAY_STATUS),
-    rule(Ingress, GATEWAY_API, "gateways/status", &["patch"], GATEWAY_STATUS),
-    rule(Ingress, GATEWAY_API, "listenersets/status", &["patch"], GATEWAY_STATUS),
-    rule(Ingress, GATEWAY_API, "backendtlspolicies/status", &["patch"], GATEWAY_STATUS),
-    rule(Ingress, GATEWAY_API, "tlsroutes/status", &["patch"], ROUTE_STATUS),
-    rule(Ingress, GATEWAY_API, "tcproutes/status", &["patch"], ROUTE_STATUS),
-    rule(Ingress, GATEWAY_API, "udproutes/status", &["patch"], ROUTE_STATUS),
+    rule(
+        Ingress,
+        GATEWAY_API,
+        "gatewayclasses",
+        &["create", "patch"],
+        "creates the GatewayClass isthmus",
+    ),
+    rule(
+        Ingress,
+        GATEWAY_API,
+        "gatewayclasses/status",
+        &["patch"],
+        GATEWAY_STATUS,
+    ),
+    rule(
+        Ingress,
+        GATEWAY_API,
+        "gateways/status",
+        &["patch"],
+        GATEWAY_STATUS,
+    ),
+    rule(
+        Ingress,
+        GATEWAY_API,
+        "listenersets/status",
+        &["patch"],
+        GATEWAY_STATUS,
+    ),
+    rule(
+        Ingress,
+        GATEWAY_API,
+        "backendtlspolicies/status",
+        &["patch"],
+        GATEWAY_STATUS,
+    ),
+    rule(
+        Ingress,
+        GATEWAY_API,
+        "tlsroutes/status",
+        &["patch"],
+        ROUTE_STATUS,
+    ),
+    rule(
+        Ingress,
+        GATEWAY_API,
+        "tcproutes/status",
+        &["patch"],
+        ROUTE_STATUS,
+    ),
+    rule(
+        Ingress,
+        GATEWAY_API,
+        "udproutes/status",
+        &["patch"],
+        ROUTE_STATUS,
+    ),
     rule(
         Ingress,
         "apps",
@@ -271,17 +702,60 @@ pub const RULES: &[Rule] = &[
         &["get"],
         "reads the certificates that Gateways and DestinationRules refer to",
     ),
-    rule(Ingress, "", "configmaps", &["get"], "reads the CA certificates that Gateways refer to"),
-    rule(KubeSystem, "", "configmaps", &["create"], "creates coredns-custom if the Corefile imports it"),
-    rule(KubeSystem, "", "configmaps", &["get", "patch"], "adds the stub zone to the Corefile")
-        .named("coredns"),
-    rule(KubeSystem, "", "configmaps", &["get", "patch"], "adds it to a managed Corefile")
-        .named("coredns-custom"),
-    rule(KubeSystem, "", "configmaps", &["get", "patch"], "adds it to the DNS cache of the nodes")
-        .named("node-local-dns"),
-    rule(KubeSystem, "", "configmaps", &["get", "patch"], "adds it to kube-dns").named("kube-dns"),
-    rule(DnsOperator, "operator.openshift.io", "dnses", &["get", "patch"], "adds it on OpenShift")
-        .named("default"),
+    rule(
+        Ingress,
+        "",
+        "configmaps",
+        &["get"],
+        "reads the CA certificates that Gateways refer to",
+    ),
+    rule(
+        KubeSystem,
+        "",
+        "configmaps",
+        &["create"],
+        "creates coredns-custom if the Corefile imports it",
+    ),
+    rule(
+        KubeSystem,
+        "",
+        "configmaps",
+        &["get", "patch"],
+        "adds the stub zone to the Corefile",
+    )
+    .named("coredns"),
+    rule(
+        KubeSystem,
+        "",
+        "configmaps",
+        &["get", "patch"],
+        "adds it to a managed Corefile",
+    )
+    .named("coredns-custom"),
+    rule(
+        KubeSystem,
+        "",
+        "configmaps",
+        &["get", "patch"],
+        "adds it to the DNS cache of the nodes",
+    )
+    .named("node-local-dns"),
+    rule(
+        KubeSystem,
+        "",
+        "configmaps",
+        &["get", "patch"],
+        "adds it to kube-dns",
+    )
+    .named("kube-dns"),
+    rule(
+        DnsOperator,
+        "operator.openshift.io",
+        "dnses",
+        &["get", "patch"],
+        "adds it on OpenShift",
+    )
+    .named("default"),
     rule(
         KubeSystem,
         "apps",
@@ -299,16 +773,33 @@ const fn rule(
     verbs: &'static [&'static str],
     purpose: &'static str,
 ) -> Rule {
-    Rule { group, resource, verbs, scope, name: None, purpose }
+    Rule {
+        group,
+        resource,
+        verbs,
+        scope,
+        name: None,
+        purpose,
+    }
 }
 
 const fn state_rule(name: &'static str) -> Rule {
-    rule(Replicas, "", "secrets", &["get", "patch"], "stores the last valid state").named(name)
+    rule(
+        Replicas,
+        "",
+        "secrets",
+        &["get", "patch"],
+        "stores the last valid state",
+    )
+    .named(name)
 }
 
 impl Rule {
     const fn named(self, name: &'static str) -> Self {
-        Self { name: Some(name), ..self }
+        Self {
+            name: Some(name),
+            ..self
+        }
     }
 }
 
@@ -348,7 +839,9 @@ impl std::fmt::Display for Rule {
 
 /// The cluster-wide rule for a resource.
 pub fn read_rule(group: &str, resource: &str) -> Option<&'static Rule> {
-    RULES.iter().find(|rule| rule.scope == Cluster && rule.group == group && rule.resource == resource)
+    RULES
+        .iter()
+        .find(|rule| rule.scope == Cluster && rule.group == group && rule.resource == resource)
 }
 
 /// Checks all cluster-wide rules and those for `own`, the agent's namespace, by SelfSubjectAccessReviews, which every
@@ -363,11 +856,14 @@ pub async fn missing_permissions(
 ) -> Result<Vec<MissingPermission>, ApiServerError> {
     let applies = |scope: Scope| match scope {
         Cluster | OwnNamespace => true,
-        Replicas | KubeSystem | DnsOperator | Sidecars | Ingress | Secrets => optional.contains(&scope),
+        Replicas | KubeSystem | DnsOperator | Sidecars | Ingress | Secrets => {
+            optional.contains(&scope)
+        }
     };
     let rules = RULES.iter().filter(|rule| applies(rule.scope));
     let reviews = futures::stream::iter(rules.map(|rule| missing_verbs(client, own, rule)));
-    let all: Vec<Option<MissingPermission>> = reviews.buffered(MAX_CONCURRENT).try_collect().await?;
+    let all: Vec<Option<MissingPermission>> =
+        reviews.buffered(MAX_CONCURRENT).try_collect().await?;
     Ok(all.into_iter().flatten().collect())
 }
 

@@ -18,8 +18,13 @@ pub async fn set(
     uid: &str,
     is_redirected: bool,
 ) -> Result<(), RequestError> {
-    let path = format!("/api/v1/namespaces/{namespace}/pods/{name}/status?fieldManager={FIELD_MANAGER}");
-    let condition = json!({ "type": CONDITION, "status": if is_redirected { "True" } else { "False" } });
+    let path =
+        format!("/api/v1/namespaces/{namespace}/pods/{name}/status?fieldManager={FIELD_MANAGER}");
+    let condition =
+        json!({ "type": CONDITION, "status": if is_redirected { "True" } else { "False" } });
     let patch = json!({ "metadata": { "uid": uid }, "status": { "conditions": [condition] } });
-    call::patch(client, &path, call::STRATEGIC, &patch).await?.require_success().map(drop)
+    call::patch(client, &path, call::STRATEGIC, &patch)
+        .await?
+        .require_success()
+        .map(drop)
 }

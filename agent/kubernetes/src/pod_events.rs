@@ -23,7 +23,9 @@ pub async fn run(client: Client, mut pods: mpsc::Receiver<PodWithoutSidecar>) {
     let mut events = Events::new(client);
     while let Some(pod) = pods.recv().await {
         let note = format!("New pods get no Isthmus sidecar: {}", pod.reason);
-        events.warn(&regarding(&pod), "NoSidecar".to_owned(), "Inject", note).await;
+        events
+            .warn(&regarding(&pod), "NoSidecar".to_owned(), "Inject", note)
+            .await;
     }
 }
 
@@ -38,8 +40,11 @@ fn regarding(PodWithoutSidecar { pod, namespace, .. }: &PodWithoutSidecar) -> Ob
         namespace: Some(namespace.clone()),
         ..ObjectReference::default()
     };
-    let owners = pod.pointer("/metadata/ownerReferences").and_then(Value::as_array);
-    let is_controller = |owner: &&Value| owner.get("controller").and_then(Value::as_bool) == Some(true);
+    let owners = pod
+        .pointer("/metadata/ownerReferences")
+        .and_then(Value::as_array);
+    let is_controller =
+        |owner: &&Value| owner.get("controller").and_then(Value::as_bool) == Some(true);
     match owners.into_iter().flatten().find(is_controller) {
         Some(owner) => reference(owner, text(owner, "kind"), text(owner, "apiVersion")),
         None => {
@@ -59,12 +64,20 @@ mod tests {
     fn event_is_about_the_controller_of_the_pod() {
         let of = |metadata: Value| {
             let pod = json!({ "metadata": metadata });
-            let found =
-                regarding(&PodWithoutSidecar { pod, namespace: "shop".to_owned(), reason: String::new() });
-            (found.kind.unwrap(), found.name.unwrap(), found.namespace.unwrap())
+            let found = regarding(&PodWithoutSidecar {
+                pod,
+                namespace: "shop".to_owned(),
+                reason: String::new(),
+            });
+            (
+                found.kind.unwrap(),
+                found.name.unwrap(),
+                found.namespace.unwrap(),
+            )
         };
         let owner = json!({ "kind": "ReplicaSet", "apiVersion": "apps/v1", "name": "web-1", "uid": "7", "controller": true });
-        let expected = |kind: &str, name: &str| (kind.to_owned(), name.to_owned(), "shop".to_owned());
+        let expected =
+            |kind: &str, name: &str| (kind.to_owned(), name.to_owned(), "shop".to_owned());
         let of_deployment = json!({ "generateName": "web-1-", "ownerReferences": [owner] });
         assert_eq!(of(of_deployment), expected("ReplicaSet", "web-1"));
         assert_eq!(of(json!({ "name": "tool" })), expected("Pod", "tool"));

@@ -50,8 +50,9 @@ pub async fn run(
     drain: DrainWatcher,
 ) {
     let (mut schedule, mut reads) = (Schedule::default(), FuturesUnordered::new());
-    let publish =
-        |reference: &Reference, texts| contents.send_if_modified(|all| store(all, reference, texts));
+    let publish = |reference: &Reference, texts| {
+        contents.send_if_modified(|all| store(all, reference, texts))
+    };
     references.mark_changed();
     loop {
         while let Some((attempt, request)) = schedule.start(Instant::now()) {
@@ -59,8 +60,10 @@ pub async fn run(
         }
         while let Some(reference) = schedule.expire(Instant::now()) {
             if !contents.borrow().has(&reference) {
-                let message =
-                    format!("cannot be read: no answer from the API server within {} s", DEADLINE.as_secs());
+                let message = format!(
+                    "cannot be read: no answer from the API server within {} s",
+                    DEADLINE.as_secs()
+                );
                 publish(&reference, Some(Err(message)));
             }
         }
@@ -104,7 +107,9 @@ fn store(contents: &mut Arc<Contents>, reference: &Reference, texts: Option<Text
     match reference {
         Reference::Certificate(key) => set!(certificates, key, certificate),
         Reference::Authorities(key) => set!(authorities, key, authorities),
-        Reference::SecretAuthorities(key) => set!(secret_authorities, key, authorities_with_revocations),
+        Reference::SecretAuthorities(key) => {
+            set!(secret_authorities, key, authorities_with_revocations)
+        }
         Reference::Parameters(key) => set!(parameters, key, Parameters::from_patches),
     }
     true
@@ -118,9 +123,9 @@ async fn attempt_read(
     let reading = read(client, &request.1);
     let result = match attempt {
         Attempt::Retry => reading.await,
-        Attempt::First | Attempt::Refresh => {
-            tokio::time::timeout(SLOW_READ, reading).await.unwrap_or(Err(Outcome::NoAnswer))
-        }
+        Attempt::First | Attempt::Refresh => tokio::time::timeout(SLOW_READ, reading)
+            .await
+            .unwrap_or(Err(Outcome::NoAnswer)),
     };
     (attempt, request, result)
 }
@@ -132,15 +137,21 @@ async fn read(client: &Client, reference: &Reference) -> Result<Texts, Outcome> 
         Reference::Authorities(key) | Reference::Parameters(key) => ("configmaps", key),
     };
     let Some((namespace, name)) = ObjectName::parse(namespace).zip(ObjectName::parse(name)) else {
-        return Ok(Err("has an invalid name: use lowercase letters, digits, '-' and '.'".to_owned()));
+        return Ok(Err(
+            "has an invalid name: use lowercase letters, digits, '-' and '.'".to_owned(),
+        ));
     };
-    let response = call::get(client, &name.path(resource, namespace)).await.map_err(|error| match error {
-        CallError::Transport(_) => Outcome::Unreachable,
-        _ => Outcome::NoAnswer,
-    })?;
+    let response = call::get(client, &name.path(resource, namespace))
+        .await
+        .map_err(|error| match error {
+            CallError::Transport(_) => Outcome::Unreachable,
+            _ => Outcome::NoAnswer,
+        })?;
     match response.status {
         StatusCode::NOT_FOUND => Ok(Err("does not exist".to_owned())),
-        StatusCode::FORBIDDEN => Ok(Err("cannot be read: the agent's role does not allow it".to_owned())),
+        StatusCode::FORBIDDEN => Ok(Err(
+            "cannot be read: the agent's role does not allow it".to_owned()
+        )),
         status if status.is_success() => {
             let object: Object = response.object().map_err(|_| Outcome::NoAnswer)?;
             let is_secret = resource == "secrets";
@@ -151,7 +162,11 @@ async fn read(client: &Client, reference: &Reference) -> Result<Texts, Outcome> 
                 // A binary revocation list must be invalid, and not missing.
                 Some(String::from_utf8_lossy(&BASE64_STANDARD.decode(value).ok()?).into_owned())
             };
-            Ok(Ok(object.data.into_iter().filter_map(|(key, value)| Some((key, decode(value)?))).collect()))
+            Ok(Ok(object
+                .data
+                .into_iter()
+                .filter_map(|(key, value)| Some((key, decode(value)?)))
+                .collect()))
         }
         StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => {
             Ok(Err(format!("cannot be read: {}", response.status)))
@@ -161,15 +176,26 @@ async fn read(client: &Client, reference: &Reference) -> Result<Texts, Outcome> 
 }
 
 /// The text in the key of Kubernetes, or else in that of Istio. An empty text counts as missing.
-fn text<'a>(data: &'a BTreeMap<String, String>, key: &str, of_istio: &str) -> Result<&'a String, String> {
-    let found = [key, of_istio].into_iter().filter_map(|key| data.get(key)).find(|text| !text.is_empty());
+fn text<'a>(
+    data: &'a BTreeMap<String, String>,
+    key: &str,
+    of_istio: &str,
+) -> Result<&'a String, String> {
+    let found = [key, of_istio]
+        .into_iter()
+        .filter_map(|key| data.get(key))
+        .find(|text| !text.is_empty());
     found.ok_or_else(|| format!("has no text in the key {key}"))
 }
 
 /// Envoy would reject the whole configuration for one invalid certificate.
 fn certificate(data: &BTreeMap<String, String>) -> Result<Arc<Certificate>, String> {
-    let (chain, key) = (text(data, "tls.crt", "cert")?, text(data, "tls.key", "key")?);
-    let certificates = CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<Vec<_>, _>>();
+    let (chain, key) = (
+        text(data, "tls.crt", "cert")?,
+        text(data, "tls.key", "key")?,
+    );
+    let certificates =
+        CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<Vec<_>, _>>();
     let certificates = certificates.ok().filter(|chain| is_x509(chain));
     let certificates = certificates.ok_or("has no valid certificate in the key tls.crt")?;
     let private_key = PrivateKeyDer::from_pem_slice(key.as_bytes());
@@ -177,12 +203,16 @@ fn certificate(data: &BTreeMap<String, String>) -> Result<Arc<Certificate>, Stri
     let provider = rustls::crypto::aws_lc_rs::default_provider();
     CertifiedKey::from_der(certificates, private_key, &provider)
         .map_err(|error| format!("has a certificate and a private key that do not fit: {error}"))?;
-    Ok(Arc::new(Certificate { chain: chain.clone(), key: key.clone() }))
+    Ok(Arc::new(Certificate {
+        chain: chain.clone(),
+        key: key.clone(),
+    }))
 }
 
 fn authorities(data: &BTreeMap<String, String>) -> Result<String, String> {
     let pem = text(data, "ca.crt", "cacert")?;
-    let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
+    let certificates =
+        CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
     match certificates {
         Ok(certificates) if is_x509(&certificates) => Ok(pem.clone()),
         _ => Err("has no valid CA certificates in the key ca.crt".to_owned()),
@@ -192,17 +222,33 @@ fn authorities(data: &BTreeMap<String, String>) -> Result<String, String> {
 /// Envoy enforces the certificate revocation lists that follow its CA certificates.
 fn authorities_with_revocations(data: &BTreeMap<String, String>) -> Result<String, String> {
     let authorities = authorities(data)?;
-    let Ok(pem) = text(data, "ca.crl", "crl") else { return Ok(authorities) };
-    let is_valid = |der: &CertificateRevocationListDer<'_>| x509_parser::parse_x509_crl(der).is_ok();
-    match CertificateRevocationListDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>() {
+    let Ok(pem) = text(data, "ca.crl", "crl") else {
+        return Ok(authorities);
+    };
+    let is_valid =
+        |der: &CertificateRevocationListDer<'_>| x509_parser::parse_x509_crl(der).is_ok();
+    match CertificateRevocationListDer::pem_slice_iter(pem.as_bytes())
+        .collect::<Result<Vec<_>, _>>()
+    {
         Ok(lists) if !lists.is_empty() && lists.iter().all(is_valid) => {
             // Another block, such as a certificate, would become trusted.
             let block = |der: &CertificateRevocationListDer<'_>| {
                 let encoded = BASE64_STANDARD.encode(der);
-                let lines: Vec<_> = encoded.as_bytes().chunks(64).map(String::from_utf8_lossy).collect();
-                format!("-----BEGIN X509 CRL-----\n{}\n-----END X509 CRL-----\n", lines.join("\n"))
+                let lines: Vec<_> = encoded
+                    .as_bytes()
+                    .chunks(64)
+                    .map(String::from_utf8_lossy)
+                    .collect();
+                format!(
+                    "-----BEGIN X509 CRL-----\n{}\n-----END X509 CRL-----\n",
+                    lines.join("\n")
+                )
             };
-            Ok(format!("{}\n{}", authorities.trim_end(), lists.iter().map(block).collect::<String>()))
+            Ok(format!(
+                "{}\n{}",
+                authorities.trim_end(),
+                lists.iter().map(block).collect::<String>()
+            ))
         }
         _ => Err("has no valid PEM revocation list in the key ca.crl".to_owned()),
     }
@@ -211,7 +257,9 @@ fn authorities_with_revocations(data: &BTreeMap<String, String>) -> Result<Strin
 /// A PEM block can contain any bytes.
 fn is_x509(certificates: &[CertificateDer<'_>]) -> bool {
     !certificates.is_empty()
-        && certificates.iter().all(|der| x509_parser::parse_x509_certificate(der).is_ok())
+        && certificates
+            .iter()
+            .all(|der| x509_parser::parse_x509_certificate(der).is_ok())
 }
 
 #[cfg(test)]

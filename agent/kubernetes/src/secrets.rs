@@ -44,7 +44,9 @@ pub enum SecretError {
         size: usize,
     },
     /// The key is invalid.
-    #[error("Secret {secret}: invalid key {key:?}; use at most 253 letters, digits, '-', '_' and '.'")]
+    #[error(
+        "Secret {secret}: invalid key {key:?}; use at most 253 letters, digits, '-', '_' and '.'"
+    )]
     Key {
         /// Namespace and name.
         secret: String,
@@ -97,7 +99,11 @@ struct Stored {
 impl SecretStore {
     /// The Secret `name` in `namespace`. Sends no request.
     pub fn new(client: Client, namespace: impl Into<String>, name: impl Into<String>) -> Self {
-        Self { client, namespace: namespace.into(), name: name.into() }
+        Self {
+            client,
+            namespace: namespace.into(),
+            name: name.into(),
+        }
     }
 
     /// Reads the content. `None` if the Secret does not exist.
@@ -114,8 +120,9 @@ impl SecretStore {
     /// # Errors
     /// [`SecretError`].
     pub async fn load_versioned(&self) -> Result<Versioned, SecretError> {
-        let response =
-            call::get(&self.client, &self.path()).await.map_err(|error| self.unreachable(error))?;
+        let response = call::get(&self.client, &self.path())
+            .await
+            .map_err(|error| self.unreachable(error))?;
         if response.status == StatusCode::NOT_FOUND {
             return Ok(Versioned::default());
         }
@@ -127,11 +134,16 @@ impl SecretStore {
         let mut entries = Entries::new();
         for (key, value) in stored.data.unwrap_or_default() {
             let value = Zeroizing::new(value);
-            let value = STANDARD.decode(value.as_bytes()).map_err(|_| self.unreadable())?;
+            let value = STANDARD
+                .decode(value.as_bytes())
+                .map_err(|_| self.unreadable())?;
             entries.insert(key, Zeroizing::new(value));
         }
         self.check_size(&entries)?;
-        Ok(Versioned { entries, version: Some(stored.metadata.resource_version.unwrap_or_default()) })
+        Ok(Versioned {
+            entries,
+            version: Some(stored.metadata.resource_version.unwrap_or_default()),
+        })
     }
 
     /// Writes `entries`. Keys of an earlier `save` that are missing now are removed; keys of other field managers are
@@ -141,7 +153,13 @@ impl SecretStore {
     /// [`SecretError`]. The previous content then remains, unless only the response was lost.
     pub async fn save(&self, entries: &Entries) -> Result<(), SecretError> {
         let path = format!("{}?fieldManager={FIELD_MANAGER}&force=true", self.path());
-        self.write(Method::PATCH, &path, call::APPLY, self.body(entries, &Versioned::default())?).await
+        self.write(
+            Method::PATCH,
+            &path,
+            call::APPLY,
+            self.body(entries, &Versioned::default())?,
+        )
+        .await
     }
 
     /// Writes `entries`, and removes the other keys of `read`, unless the Secret has changed since it was read.
@@ -154,7 +172,8 @@ impl SecretStore {
             None => (Method::POST, self.collection(), call::JSON),
         };
         let path = format!("{path}?fieldManager={FIELD_MANAGER}");
-        self.write(method, &path, content_type, self.body(entries, read)?).await
+        self.write(method, &path, content_type, self.body(entries, read)?)
+            .await
     }
 
     /// Watches the Secret.
@@ -171,7 +190,11 @@ impl SecretStore {
     ) -> Result<(), SecretError> {
         let response = call::call(&self.client, method, path, content_type, call::JSON, body);
         let response = response.await.map_err(|error| self.unreachable(error))?;
-        if response.status.is_success() { Ok(()) } else { Err(self.rejected(&response)) }
+        if response.status.is_success() {
+            Ok(())
+        } else {
+            Err(self.rejected(&response))
+        }
     }
 
     fn path(&self) -> String {
@@ -197,14 +220,22 @@ impl SecretStore {
             body.push_str(&quoted(version));
         }
         body.push_str(r#","labels":{"app.kubernetes.io/managed-by":"isthmus"}},"data":{"#);
-        let removed = replaced.entries.keys().filter(|key| !entries.contains_key(*key));
+        let removed = replaced
+            .entries
+            .keys()
+            .filter(|key| !entries.contains_key(*key));
         for (index, key) in entries.keys().chain(removed).enumerate() {
             let valid_length = (1..=253).contains(&key.len());
             if !valid_length
-                || !key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+                || !key
+                    .bytes()
+                    .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
             {
                 body.zeroize();
-                return Err(SecretError::Key { secret: self.to_string(), key: key.clone() });
+                return Err(SecretError::Key {
+                    secret: self.to_string(),
+                    key: key.clone(),
+                });
             }
             if index > 0 {
                 body.push(',');
@@ -224,23 +255,37 @@ impl SecretStore {
     }
 
     fn check_size(&self, entries: &Entries) -> Result<(), SecretError> {
-        let size = entries.iter().map(|(key, value)| key.len() + value.len()).sum();
+        let size = entries
+            .iter()
+            .map(|(key, value)| key.len() + value.len())
+            .sum();
         if size > MAX_SECRET {
-            return Err(SecretError::TooLarge { secret: self.to_string(), size });
+            return Err(SecretError::TooLarge {
+                secret: self.to_string(),
+                size,
+            });
         }
         Ok(())
     }
 
     fn rejected(&self, response: &Response) -> SecretError {
-        SecretError::Refused { secret: self.to_string(), status: response.status.as_u16() }
+        SecretError::Refused {
+            secret: self.to_string(),
+            status: response.status.as_u16(),
+        }
     }
 
     fn unreadable(&self) -> SecretError {
-        SecretError::Unreadable { secret: self.to_string() }
+        SecretError::Unreadable {
+            secret: self.to_string(),
+        }
     }
 
     fn unreachable(&self, error: CallError) -> SecretError {
-        SecretError::Unreachable { secret: self.to_string(), source: Box::new(error) }
+        SecretError::Unreachable {
+            secret: self.to_string(),
+            source: Box::new(error),
+        }
     }
 }
 
@@ -253,7 +298,9 @@ impl fmt::Display for SecretStore {
 
 impl fmt::Debug for Versioned {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Versioned").field("version", &self.version).finish_non_exhaustive()
+        f.debug_struct("Versioned")
+            .field("version", &self.version)
+            .finish_non_exhaustive()
     }
 }
 

@@ -77,7 +77,9 @@ pub struct KubernetesSource {
 
 impl std::fmt::Debug for KubernetesSource {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("KubernetesSource").field("options", &self.options).finish_non_exhaustive()
+        f.debug_struct("KubernetesSource")
+            .field("options", &self.options)
+            .finish_non_exhaustive()
     }
 }
 
@@ -107,9 +109,23 @@ impl KubernetesSource {
         let status = SourceStatus::default();
         let metrics = Metrics::register(registry);
         let gateway_service = options.gateway_service.clone();
-        let publisher =
-            Publisher::new(gateway_service, options.sidecars, snapshot, senders, status.clone(), metrics);
-        Ok((Self { client, options, publisher, status }, feeds))
+        let publisher = Publisher::new(
+            gateway_service,
+            options.sidecars,
+            snapshot,
+            senders,
+            status.clone(),
+            metrics,
+        );
+        Ok((
+            Self {
+                client,
+                options,
+                publisher,
+                status,
+            },
+            feeds,
+        ))
     }
 
     /// The present state of the watches.
@@ -134,8 +150,19 @@ impl KubernetesSource {
                 _ => WatchPath::Unknown,
             });
             routes.0.insert(resource, sender);
-            let (client, out, rediscover) = (self.client.clone(), out.clone(), Arc::clone(&rediscover));
-            tasks.spawn(Watcher { kind, client, route, out, rediscover, streaming: true }.run());
+            let (client, out, rediscover) =
+                (self.client.clone(), out.clone(), Arc::clone(&rediscover));
+            tasks.spawn(
+                Watcher {
+                    kind,
+                    client,
+                    route,
+                    out,
+                    rediscover,
+                    streaming: true,
+                }
+                .run(),
+            );
         }
         let routes = Arc::new(routes);
         tasks.spawn(Discovery::new(self.client, Arc::clone(&routes), out, rediscover).run());

@@ -19,7 +19,8 @@ use crate::call::{self, RequestError};
 use crate::changes::Changes;
 
 /// `app.kubernetes.io/name in (isthmus-agent,isthmus-gateway)`.
-const SELECTOR: &str = "labelSelector=app.kubernetes.io%2Fname+in+%28isthmus-agent%2Cisthmus-gateway%29";
+const SELECTOR: &str =
+    "labelSelector=app.kubernetes.io%2Fname+in+%28isthmus-agent%2Cisthmus-gateway%29";
 /// The label of agents that take part in the election.
 const REPLICA_LABEL: &str = "isthmus.dev/replica";
 /// Its value for agents whose proxies know the cluster IPs of imports.
@@ -87,7 +88,13 @@ async fn list(client: &Client, path: &str) -> Result<Vec<SystemPod>, RequestErro
     Ok(pods.items.into_iter().filter_map(system_pod).collect())
 }
 
-fn system_pod(Pod { metadata, spec, status }: Pod) -> Option<SystemPod> {
+fn system_pod(
+    Pod {
+        metadata,
+        spec,
+        status,
+    }: Pod,
+) -> Option<SystemPod> {
     let (labels, status) = (metadata.labels?, status.unwrap_or_default());
     if matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")) {
         return None;
@@ -96,19 +103,44 @@ fn system_pod(Pod { metadata, spec, status }: Pod) -> Option<SystemPod> {
         "isthmus-gateway" => Component::Gateway,
         _ if labels.contains_key(REPLICA_LABEL) => Component::Replica,
         // During an upgrade, the old ReplicaSet also grows. Its new pods reject the new configuration, and must not delay the election.
-        _ if status.container_statuses.iter().flatten().any(|it| it.started == Some(false)) => return None,
+        _ if status
+            .container_statuses
+            .iter()
+            .flatten()
+            .any(|it| it.started == Some(false)) =>
+        {
+            return None;
+        }
         _ => Component::SoleAgent,
     };
-    let is_serving = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
+    let is_serving = status
+        .conditions
+        .iter()
+        .flatten()
+        .any(|it| it.type_ == "Ready" && it.status == "True");
     let is_ready = is_serving && metadata.deletion_timestamp.is_none();
     let knows_only_vips = is_serving
         && component != Component::Gateway
-        && labels.get(REPLICA_LABEL).is_none_or(|value| value != KNOWS_CLUSTER_IPS);
-    let mut ports = spec?.containers.into_iter().flat_map(|container| container.ports).flatten();
+        && labels
+            .get(REPLICA_LABEL)
+            .is_none_or(|value| value != KNOWS_CLUSTER_IPS);
+    let mut ports = spec?
+        .containers
+        .into_iter()
+        .flat_map(|container| container.ports)
+        .flatten();
     let port = ports.find(|port| port.name.as_deref() == Some("http"));
     let port = port.and_then(|port| u16::try_from(port.container_port).ok());
-    let admin = status.pod_ip.and_then(|ip| Some(SocketAddr::new(ip.parse().ok()?, port?)));
-    Some(SystemPod { name: metadata.name?, component, is_ready, knows_only_vips, admin })
+    let admin = status
+        .pod_ip
+        .and_then(|ip| Some(SocketAddr::new(ip.parse().ok()?, port?)));
+    Some(SystemPod {
+        name: metadata.name?,
+        component,
+        is_ready,
+        knows_only_vips,
+        admin,
+    })
 }
 
 /// Removes a pod from its Services, as the node controller does after its grace period. A running kubelet reverts this.
@@ -127,7 +159,10 @@ pub async fn mark_not_ready(
     });
     let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/status");
     let body = json!({ "status": { "conditions": [condition] } });
-    call::patch(client, &path, call::STRATEGIC, &body).await?.require_success().map(drop)
+    call::patch(client, &path, call::STRATEGIC, &body)
+        .await?
+        .require_success()
+        .map(drop)
 }
 
 #[cfg(test)]
@@ -144,21 +179,31 @@ mod tests {
             });
             system_pod(serde_json::from_value(pod).unwrap()).map(|pod| pod.component)
         };
-        assert_eq!([true, false].map(component), [Some(Component::SoleAgent), None]);
+        assert_eq!(
+            [true, false].map(component),
+            [Some(Component::SoleAgent), None]
+        );
     }
 
     #[test]
     fn replica_of_an_earlier_release_counts_until_it_stops_serving() {
-        for (label, ready, expected) in
-            [("true", "True", true), ("true", "False", false), ("2", "True", false)]
-        {
+        for (label, ready, expected) in [
+            ("true", "True", true),
+            ("true", "False", false),
+            ("2", "True", false),
+        ] {
             let labels = json!({ "app.kubernetes.io/name": "isthmus-agent", REPLICA_LABEL: label });
             let pod = json!({
                 "metadata": { "name": "a", "labels": labels, "deletionTimestamp": "2026-01-01T00:00:00Z" },
                 "spec": { "containers": [] },
                 "status": { "conditions": [{ "type": "Ready", "status": ready }] },
             });
-            assert_eq!(system_pod(serde_json::from_value(pod).unwrap()).unwrap().knows_only_vips, expected);
+            assert_eq!(
+                system_pod(serde_json::from_value(pod).unwrap())
+                    .unwrap()
+                    .knows_only_vips,
+                expected
+            );
         }
     }
 }

@@ -48,9 +48,15 @@ impl ServiceAccount {
     /// Parses the user name `system:serviceaccount:NAMESPACE:NAME`. `None` for other users.
     #[must_use]
     pub fn from_username(user: &str) -> Option<Self> {
-        let (namespace, name) = user.strip_prefix("system:serviceaccount:")?.split_once(':')?;
+        let (namespace, name) = user
+            .strip_prefix("system:serviceaccount:")?
+            .split_once(':')?;
         let valid = !namespace.is_empty() && !name.is_empty() && !name.contains(':');
-        valid.then(|| Self { namespace: namespace.to_owned(), name: name.to_owned(), pod: None })
+        valid.then(|| Self {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            pod: None,
+        })
     }
 }
 
@@ -90,7 +96,10 @@ pub enum TokenError {
 impl TokenError {
     /// Whether the API server has reviewed the token, so that the result may be cached.
     fn is_reviewed(&self) -> bool {
-        matches!(self, Self::Refused(_) | Self::Expired | Self::Audience(_) | Self::NotAServiceAccount)
+        matches!(
+            self,
+            Self::Refused(_) | Self::Expired | Self::Audience(_) | Self::NotAServiceAccount
+        )
     }
 }
 
@@ -117,7 +126,11 @@ impl TokenReviewer {
     /// A reviewer with an empty cache.
     #[must_use]
     pub fn new(client: Client) -> Self {
-        Self { client, cache: Arc::default(), requests: Arc::new(Semaphore::new(MAX_CONCURRENT)) }
+        Self {
+            client,
+            cache: Arc::default(),
+            requests: Arc::new(Semaphore::new(MAX_CONCURRENT)),
+        }
     }
 
     /// Returns the service account of `token`, if the API server accepts it for `audience`.
@@ -131,7 +144,10 @@ impl TokenReviewer {
         let key = key(token, audience);
         // Not in the `match` expression, which would hold the lock for all arms.
         let cached = self.cache().find(&key);
-        let review = || self.clone().share_review(key, token.to_owned(), audience.to_owned());
+        let review = || {
+            self.clone()
+                .share_review(key, token.to_owned(), audience.to_owned())
+        };
         // The reviews in the background end with their requests. Only tokens that were valid start one.
         match cached {
             CachedReview::Finished(result) => result,
@@ -140,13 +156,15 @@ impl TokenReviewer {
                 tokio::spawn(review());
                 Ok(account)
             }
-            CachedReview::Stale(account) => match timeout(STALE_TIMEOUT, tokio::spawn(review())).await {
-                Ok(Ok(result)) if !matches!(result, Err(TokenError::Unavailable(_))) => result,
-                _ => {
-                    self.cache().extend(&key);
-                    Ok(account)
+            CachedReview::Stale(account) => {
+                match timeout(STALE_TIMEOUT, tokio::spawn(review())).await {
+                    Ok(Ok(result)) if !matches!(result, Err(TokenError::Unavailable(_))) => result,
+                    _ => {
+                        self.cache().extend(&key);
+                        Ok(account)
+                    }
                 }
-            },
+            }
         }
     }
 
@@ -161,7 +179,11 @@ impl TokenReviewer {
         let review = self.cache().insert_pending(key, new);
         // All waiting callers drive the shared review. If one is cancelled the others continue; after the last it is
         // dropped.
-        let mut waiter = ReviewWaiter { cache: Arc::clone(&self.cache), key, review };
+        let mut waiter = ReviewWaiter {
+            cache: Arc::clone(&self.cache),
+            key,
+            review,
+        };
         let outcome = (&mut waiter.review).await;
         self.cache().finish(key, outcome.clone());
         outcome.result
@@ -181,7 +203,11 @@ impl TokenReviewer {
             Ok(_) => Some(remaining.unwrap_or(cache::MAX_VALID).min(cache::MAX_VALID)),
             Err(error) => error.is_reviewed().then_some(cache::INVALID),
         };
-        ReviewOutcome { result, cache_for, remaining: remaining.unwrap_or_default() }
+        ReviewOutcome {
+            result,
+            cache_for,
+            remaining: remaining.unwrap_or_default(),
+        }
     }
 
     async fn request(&self, token: String, audience: String) -> Result<ServiceAccount, TokenError> {
@@ -192,27 +218,52 @@ impl TokenReviewer {
         });
         let body = body.to_string().into_bytes();
         let path = "/apis/authentication.k8s.io/v1/tokenreviews";
-        let response = call::call(&self.client, Method::POST, path, call::JSON, call::JSON, body).await;
+        let response = call::call(
+            &self.client,
+            Method::POST,
+            path,
+            call::JSON,
+            call::JSON,
+            body,
+        )
+        .await;
         let response = response.map_err(|error| TokenError::Unavailable(Arc::new(error)))?;
         if !response.status.is_success() {
             let (status, message) = (response.status.as_u16(), response.error_status().message);
-            return Err(TokenError::Unavailable(Arc::new(ReviewRejected { status, message })));
+            return Err(TokenError::Unavailable(Arc::new(ReviewRejected {
+                status,
+                message,
+            })));
         }
-        let review: Review = response.object().map_err(|error| TokenError::Unavailable(Arc::new(error)))?;
+        let review: Review = response
+            .object()
+            .map_err(|error| TokenError::Unavailable(Arc::new(error)))?;
         let status = review.status;
         if !status.authenticated {
-            let mut reason = status.error.unwrap_or_else(|| "not authenticated".to_owned());
+            let mut reason = status
+                .error
+                .unwrap_or_else(|| "not authenticated".to_owned());
             truncate(&mut reason, 256);
             return Err(TokenError::Refused(reason));
         }
         // An authenticator without support for audiences returns none. Then the token is for the API server itself.
-        if !status.audiences.iter().flatten().any(|named| *named == audience) {
+        if !status
+            .audiences
+            .iter()
+            .flatten()
+            .any(|named| *named == audience)
+        {
             return Err(TokenError::Audience(audience));
         }
-        let User { username, mut extra } = status.user.unwrap_or_default();
+        let User {
+            username,
+            mut extra,
+        } = status.user.unwrap_or_default();
         let account = ServiceAccount::from_username(&username.unwrap_or_default())
             .ok_or(TokenError::NotAServiceAccount)?;
-        let pod = extra.remove("authentication.kubernetes.io/pod-name").and_then(|mut names| names.pop());
+        let pod = extra
+            .remove("authentication.kubernetes.io/pod-name")
+            .and_then(|mut names| names.pop());
         Ok(ServiceAccount { pod, ..account })
     }
 

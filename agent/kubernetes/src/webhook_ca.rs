@@ -54,18 +54,32 @@ pub async fn publish(
     update: &(dyn Fn(&str) -> String + Sync),
 ) -> Result<bool, RequestError> {
     let path = format!("{API}/{collection}/{name}");
-    let current: Configuration = call::get(client, &path).await?.require_success()?.object()?;
-    let outdated = |Webhook { name, client_config: ClientConfig { ca_bundle } }| {
+    let current: Configuration = call::get(client, &path)
+        .await?
+        .require_success()?
+        .object()?;
+    let outdated = |Webhook {
+                        name,
+                        client_config: ClientConfig { ca_bundle },
+                    }| {
         let pem = STANDARD.decode(&ca_bundle).unwrap_or_default();
         let updated = STANDARD.encode(update(&String::from_utf8_lossy(&pem)));
-        (updated != ca_bundle).then(|| json!({ "name": name, "clientConfig": { "caBundle": updated } }))
+        (updated != ca_bundle)
+            .then(|| json!({ "name": name, "clientConfig": { "caBundle": updated } }))
     };
     let webhooks: Vec<Value> = current.webhooks.into_iter().filter_map(outdated).collect();
     if webhooks.is_empty() {
         return Ok(false);
     }
     let path = format!("{path}?fieldManager={FIELD_MANAGER}");
-    call::patch(client, &path, call::STRATEGIC, &json!({ "webhooks": webhooks })).await?.require_success()?;
+    call::patch(
+        client,
+        &path,
+        call::STRATEGIC,
+        &json!({ "webhooks": webhooks }),
+    )
+    .await?
+    .require_success()?;
     Ok(true)
 }
 
@@ -75,6 +89,9 @@ pub async fn publish(
 /// [`RequestError`].
 pub async fn has_istio_validator(client: &Client) -> Result<bool, RequestError> {
     let path = format!("{API}/validatingwebhookconfigurations?labelSelector=app%3Distiod");
-    let list: Value = call::get(client, &path).await?.require_success()?.object()?;
+    let list: Value = call::get(client, &path)
+        .await?
+        .require_success()?
+        .object()?;
     Ok(list.pointer("/items/0").is_some())
 }

@@ -19,7 +19,10 @@ pub struct ErrorReporter {
 impl WriteErrors {
     /// The reporter of the task that writes these `objects`.
     pub fn reporter(&self, objects: &'static str) -> ErrorReporter {
-        ErrorReporter { errors: self.clone(), objects }
+        ErrorReporter {
+            errors: self.clone(),
+            objects,
+        }
     }
 
     /// Each error, after the objects that it concerns.
@@ -31,8 +34,13 @@ impl WriteErrors {
 impl ErrorReporter {
     /// Records the errors of the last attempt; none after a success.
     pub fn set(&self, errors: impl IntoIterator<Item: Display>) {
-        let errors = errors.into_iter().map(|error| format!("{}: {error}", self.objects)).collect();
-        self.errors.0.send_modify(|all| drop(all.insert(self.objects, errors)));
+        let errors = errors
+            .into_iter()
+            .map(|error| format!("{}: {error}", self.objects))
+            .collect();
+        self.errors
+            .0
+            .send_modify(|all| drop(all.insert(self.objects, errors)));
     }
 }
 

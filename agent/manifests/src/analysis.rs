@@ -27,8 +27,15 @@ pub struct Analysis {
 
 impl Analysis {
     /// Whether the files require mTLS for a port of a pod with these labels.
-    pub fn requires_mtls(&self, namespace: &str, labels: &BTreeMap<String, String>, port: u16) -> bool {
-        PeerPolicies::new(&self.policies, &self.root).required_by_labels(namespace, labels).contains(port)
+    pub fn requires_mtls(
+        &self,
+        namespace: &str,
+        labels: &BTreeMap<String, String>,
+        port: u16,
+    ) -> bool {
+        PeerPolicies::new(&self.policies, &self.root)
+            .required_by_labels(namespace, labels)
+            .contains(port)
     }
 }
 
@@ -47,31 +54,61 @@ pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analy
             Err(error) => error.into(),
         };
         let (objects, of_file) = contents.into_parts(name);
-        problems.extend(of_file.into_iter().filter(|problem| problem.reason != Reason::NotRead));
+        problems.extend(
+            of_file
+                .into_iter()
+                .filter(|problem| problem.reason != Reason::NotRead),
+        );
         found.push((name, objects));
     }
-    let (objects, duplicates) = merge(found.iter().map(|(name, objects)| (*name, objects.as_slice())));
+    let (objects, duplicates) = merge(
+        found
+            .iter()
+            .map(|(name, objects)| (*name, objects.as_slice())),
+    );
     problems.extend(duplicates);
     let findings = analysis::check_files(&objects, &settings);
-    problems.extend(findings.into_iter().filter_map(|finding| locate(finding, &found)));
+    problems.extend(
+        findings
+            .into_iter()
+            .filter_map(|finding| locate(finding, &found)),
+    );
     problems.sort_by(|a, b| (&a.file, a.line, a.column).cmp(&(&b.file, b.line, b.column)));
     let count = found.iter().map(|(_, objects)| objects.len()).sum();
-    Analysis { objects: count, problems, policies: objects.peer_authentications, root: settings.root }
+    Analysis {
+        objects: count,
+        problems,
+        policies: objects.peer_authentications,
+        root: settings.root,
+    }
 }
 
 /// Adds the root namespaces that the chart always sets.
 pub(crate) fn add_implied_roots(settings: &mut MeshSettings) {
-    let implied = [GLOBAL_NAMESPACE].into_iter().chain(settings.semantics.is_istio().then_some(ISTIO_ROOT));
-    settings.root = implied.flat_map(str::parse).chain(settings.root.iter().cloned()).collect();
+    let implied = [GLOBAL_NAMESPACE]
+        .into_iter()
+        .chain(settings.semantics.is_istio().then_some(ISTIO_ROOT));
+    settings.root = implied
+        .flat_map(str::parse)
+        .chain(settings.root.iter().cloned())
+        .collect();
 }
 
 /// Adds the position of its field to a finding.
 fn locate(finding: AnalysisFinding, found: &[(&str, Vec<Found>)]) -> Option<Problem> {
-    let AnalysisFinding { kind, key, field, severity, reason, message } = finding;
+    let AnalysisFinding {
+        kind,
+        key,
+        field,
+        severity,
+        reason,
+        message,
+    } = finding;
     let is_concerned = |found: &&Found| found.id.kind == kind.title() && found.id.key == key;
     // The first definition applies.
-    let (file, object) =
-        found.iter().find_map(|(file, objects)| Some((file, objects.iter().find(is_concerned)?)))?;
+    let (file, object) = found
+        .iter()
+        .find_map(|(file, objects)| Some((file, objects.iter().find(is_concerned)?)))?;
     let error = Diagnostic::at(object.document.as_ref()?, &field, message);
     Some(Diagnostic { reason, ..error }.into_problem(severity, file))
 }

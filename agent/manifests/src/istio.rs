@@ -18,16 +18,23 @@ const STANDARD_DIMENSIONS: [&str; 2] = ["source_cluster", "destination_cluster"]
 /// Whether an `apiVersion` or the name of a CRD belongs to Istio or to the Gateway API.
 pub fn is_mesh_api(name: &str) -> bool {
     let group = name.split('/').next().unwrap_or_default();
-    [".istio.io", "gateway.networking.k8s.io", "gateway.networking.x-k8s.io"]
-        .iter()
-        .any(|api| group.ends_with(api))
+    [
+        ".istio.io",
+        "gateway.networking.k8s.io",
+        "gateway.networking.x-k8s.io",
+    ]
+    .iter()
+    .any(|api| group.ends_with(api))
 }
 
 /// The class of an Ingress. As in Istio, the annotation takes precedence.
 pub fn ingress_class(ingress: &Value) -> Option<&str> {
-    ["/metadata/annotations/kubernetes.io~1ingress.class", "/spec/ingressClassName"]
-        .into_iter()
-        .find_map(|pointer| ingress.pointer(pointer)?.as_str())
+    [
+        "/metadata/annotations/kubernetes.io~1ingress.class",
+        "/spec/ingressClassName",
+    ]
+    .into_iter()
+    .find_map(|pointer| ingress.pointer(pointer)?.as_str())
 }
 
 /// Whether an EnvoyFilter only adds Istio's filters for statistics and metadata exchange, with the standard metrics.
@@ -37,9 +44,12 @@ pub(crate) fn is_built_in_filter(filter: &Value) -> bool {
 }
 
 fn adds_built_in_filter(patch: &Value) -> bool {
-    let is_built_in =
-        |filter: &Value| BUILT_IN_FILTERS.contains(&text(filter, "/name")) && !changes_metrics(filter);
-    let Some(value) = patch.pointer("/patch/value") else { return false };
+    let is_built_in = |filter: &Value| {
+        BUILT_IN_FILTERS.contains(&text(filter, "/name")) && !changes_metrics(filter)
+    };
+    let Some(value) = patch.pointer("/patch/value") else {
+        return false;
+    };
     match (text(patch, "/applyTo"), text(patch, "/patch/operation")) {
         ("CLUSTER", "MERGE") => {
             value.as_object().is_some_and(|fields| fields.len() == 1)
@@ -52,7 +62,9 @@ fn adds_built_in_filter(patch: &Value) -> bool {
 /// The configuration of the statistics filter is in fields, or in a text with JSON.
 fn changes_metrics(value: &Value) -> bool {
     match value {
-        Value::String(text) => serde_json::from_str::<Value>(text).is_ok_and(|inner| changes_metrics(&inner)),
+        Value::String(text) => {
+            serde_json::from_str::<Value>(text).is_ok_and(|inner| changes_metrics(&inner))
+        }
         Value::Array(items) => items.iter().any(changes_metrics),
         Value::Object(fields) => fields.iter().any(|(name, field)| match name.as_str() {
             "definitions" | "tags_to_remove" | "drop" => true,
@@ -68,10 +80,17 @@ fn changes_metrics(value: &Value) -> bool {
 
 /// The text at a JSON pointer, or an empty one.
 pub(crate) fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
-    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+    value
+        .pointer(pointer)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
 }
 
 /// The list at a JSON pointer, or an empty one.
 pub(crate) fn list<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
-    value.pointer(pointer).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
+    value
+        .pointer(pointer)
+        .and_then(Value::as_array)
+        .map(Vec::as_slice)
+        .unwrap_or_default()
 }

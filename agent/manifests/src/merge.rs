@@ -11,12 +11,20 @@ use crate::object::{Found, ObjectId};
 
 /// Collects the objects of all files, ordered by file name. If two files define an object, the first one wins and the
 /// second definition is reported as an error.
-pub fn merge<'a>(files: impl Iterator<Item = (&'a str, &'a [Found])>) -> (LocalObjects, Vec<Problem>) {
+pub fn merge<'a>(
+    files: impl Iterator<Item = (&'a str, &'a [Found])>,
+) -> (LocalObjects, Vec<Problem>) {
     let mut objects = LocalObjects::default();
     let mut problems = Vec::new();
     let mut seen: BTreeMap<&ObjectId, (&str, u64)> = BTreeMap::new();
     for (file, found) in files {
-        for Found { position, id, object, .. } in found {
+        for Found {
+            position,
+            id,
+            object,
+            ..
+        } in found
+        {
             match seen.entry(id) {
                 Entry::Vacant(free) => {
                     free.insert((file, position.line));
@@ -32,7 +40,9 @@ pub fn merge<'a>(files: impl Iterator<Item = (&'a str, &'a [Found])>) -> (LocalO
                         line: Some(position.line),
                         column: Some(position.column),
                         field: Some("metadata.name".to_owned()),
-                        message: format!("{id} is already defined at {first}:{line}, which is used"),
+                        message: format!(
+                            "{id} is already defined at {first}:{line}, which is used"
+                        ),
                     });
                 }
             }

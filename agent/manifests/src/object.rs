@@ -70,7 +70,9 @@ impl Contents {
             Ok(documents) => Self::of(&documents),
             // Without its zero bytes, UTF-16 is readable enough.
             Err(error) => Self {
-                replacements: unreadable::deny_all(&String::from_utf8_lossy(bytes).replace('\0', "")),
+                replacements: unreadable::deny_all(
+                    &String::from_utf8_lossy(bytes).replace('\0', ""),
+                ),
                 ..error.into()
             },
         }
@@ -84,10 +86,17 @@ impl Contents {
     /// The objects, and all problems of the file `name`.
     pub fn into_parts(self, name: &str) -> (Vec<Found>, Vec<Problem>) {
         let problems = |errors: Vec<Diagnostic>, severity| {
-            errors.into_iter().map(move |error| error.into_problem(severity, name))
+            errors
+                .into_iter()
+                .map(move |error| error.into_problem(severity, name))
         };
         let errors = problems(self.errors, Severity::Error);
-        (self.objects, errors.chain(problems(self.warnings, Severity::Warning)).collect())
+        (
+            self.objects,
+            errors
+                .chain(problems(self.warnings, Severity::Warning))
+                .collect(),
+        )
     }
 
     /// Reads `node`: a whole document, or an item of a List at `base`.
@@ -95,16 +104,25 @@ impl Contents {
         let read = match type_of(node) {
             Ok(Type::Object(kind)) => {
                 let value = as_stored(node);
-                let ignored = fields::ignored(&value).into_iter().map(|finding| Diagnostic {
-                    reason: Reason::FieldIgnored,
-                    ..Diagnostic::at(document, &base.clone().join(finding.field), finding.message)
-                });
-                read(kind, node, value).inspect(|_| self.warnings.extend(ignored)).inspect_err(|finding| {
-                    if finding.verdict != Verdict::Unused {
-                        let replacement = fail_closed(&kind.resource, &as_stored(node));
-                        self.replacements.extend(replacement.and_then(|value| read(kind, node, value).ok()));
-                    }
-                })
+                let ignored = fields::ignored(&value)
+                    .into_iter()
+                    .map(|finding| Diagnostic {
+                        reason: Reason::FieldIgnored,
+                        ..Diagnostic::at(
+                            document,
+                            &base.clone().join(finding.field),
+                            finding.message,
+                        )
+                    });
+                read(kind, node, value)
+                    .inspect(|_| self.warnings.extend(ignored))
+                    .inspect_err(|finding| {
+                        if finding.verdict != Verdict::Unused {
+                            let replacement = fail_closed(&kind.resource, &as_stored(node));
+                            self.replacements
+                                .extend(replacement.and_then(|value| read(kind, node, value).ok()));
+                        }
+                    })
             }
             Ok(Type::List(items)) => {
                 for (index, item) in items.iter().enumerate() {
@@ -114,17 +132,25 @@ impl Contents {
             }
             Ok(Type::Unused(reason, message)) => {
                 let kind = base.clone().key("kind");
-                self.warnings.push(Diagnostic { reason, ..Diagnostic::at(document, &kind, message) });
+                self.warnings.push(Diagnostic {
+                    reason,
+                    ..Diagnostic::at(document, &kind, message)
+                });
                 return;
             }
             Err(finding) => {
-                self.replacements.extend(unreadable::deny_all(&node.to_json().to_string()));
+                self.replacements
+                    .extend(unreadable::deny_all(&node.to_json().to_string()));
                 Err(finding)
             }
         };
         match read {
             Ok(found) => self.objects.push(found),
-            Err(Finding { field, message, verdict }) => {
+            Err(Finding {
+                field,
+                message,
+                verdict,
+            }) => {
                 let error = Diagnostic::at(document, &base.clone().join(field), message);
                 match verdict {
                     Verdict::Invalid => self.errors.push(error),
@@ -134,10 +160,16 @@ impl Contents {
                         .and_then(Node::text)
                         .is_some_and(|api| api.contains(".istio.io/")) =>
                     {
-                        self.warnings.push(Diagnostic { reason: Reason::NotSupported, ..error })
+                        self.warnings.push(Diagnostic {
+                            reason: Reason::NotSupported,
+                            ..error
+                        })
                     }
                     Verdict::Unsupported => self.warnings.push(error),
-                    Verdict::Unused => self.warnings.push(Diagnostic { reason: Reason::NotRead, ..error }),
+                    Verdict::Unused => self.warnings.push(Diagnostic {
+                        reason: Reason::NotRead,
+                        ..error
+                    }),
                 }
             }
         }
@@ -148,7 +180,11 @@ impl Contents {
 fn as_stored(node: &Node) -> Value {
     let mut object = node.to_json();
     for pointer in ["/metadata/annotations", "/metadata/labels"] {
-        let entries = object.pointer_mut(pointer).and_then(Value::as_object_mut).into_iter().flatten();
+        let entries = object
+            .pointer_mut(pointer)
+            .and_then(Value::as_object_mut)
+            .into_iter()
+            .flatten();
         for (_, value) in entries.filter(|(_, value)| value.is_null()) {
             *value = Value::from("");
         }
@@ -219,7 +255,9 @@ fn convert_booleans(value: &mut Value, path: &[Step]) -> bool {
             *value = Value::Bool(boolean);
             true
         }
-        Some((Step::Key(key), rest)) => value.get_mut(key).is_some_and(|value| convert_booleans(value, rest)),
+        Some((Step::Key(key), rest)) => value
+            .get_mut(key)
+            .is_some_and(|value| convert_booleans(value, rest)),
         Some((Step::Index(_), rest)) => {
             let mut is_converted = false;
             for item in value.as_array_mut().into_iter().flatten() {
@@ -243,22 +281,35 @@ const SECURITY_API: &str = "security.istio.io";
 
 fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
     let text = |key: &str| match node.get(key) {
-        None => Err(Finding::new(FieldPath::of(&[key]), "is missing: not a Kubernetes object")),
-        Some(value) => value.text().ok_or_else(|| Finding::new(FieldPath::of(&[key]), "is not a text")),
+        None => Err(Finding::new(
+            FieldPath::of(&[key]),
+            "is missing: not a Kubernetes object",
+        )),
+        Some(value) => value
+            .text()
+            .ok_or_else(|| Finding::new(FieldPath::of(&[key]), "is not a text")),
     };
     let kind = text("kind")?;
     let api_version = text("apiVersion")?;
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     if (group, version, kind) == ("", "v1", "List") {
         let items = node.get("items").and_then(Node::items);
-        return items.map(Type::List).ok_or_else(|| Finding::new(FieldPath::of(&["items"]), "is not a list"));
+        return items
+            .map(Type::List)
+            .ok_or_else(|| Finding::new(FieldPath::of(&["items"]), "is not a list"));
     }
     if kind == "EnvoyFilter" && istio::is_built_in_filter(&node.to_json()) {
-        let message = format!("{kind} is not needed: {}", istio::INSTEAD_OF_BUILT_IN_FILTER);
+        let message = format!(
+            "{kind} is not needed: {}",
+            istio::INSTEAD_OF_BUILT_IN_FILTER
+        );
         return Ok(Type::Unused(Reason::NotSupported, message));
     }
     if kind == "Ingress" && istio::ingress_class(&node.to_json()) == Some(istio::CLASS) {
-        return Ok(Type::Unused(Reason::NotSupported, istio::INSTEAD_OF_INGRESS.to_owned()));
+        return Ok(Type::Unused(
+            Reason::NotSupported,
+            istio::INSTEAD_OF_INGRESS.to_owned(),
+        ));
     }
     let known = KINDS
         .iter()
@@ -281,14 +332,20 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
             Ok(if kind == "IstioOperator" {
                 Type::Unused(
                     Reason::NotSupported,
-                    format!("{kind} has no effect here: isthmus migrate turns it into chart values"),
+                    format!(
+                        "{kind} has no effect here: isthmus migrate turns it into chart values"
+                    ),
                 )
             } else if istio::is_mesh_api(group) {
                 // Users expect an effect.
-                let message = format!("{kind} ({api_version}) has no effect: Isthmus does not support it");
+                let message =
+                    format!("{kind} ({api_version}) has no effect: Isthmus does not support it");
                 Type::Unused(Reason::NotSupported, message)
             } else {
-                Type::Unused(Reason::NotRead, format!("{kind} ({api_version}) is not read by this source"))
+                Type::Unused(
+                    Reason::NotRead,
+                    format!("{kind} ({api_version}) is not read by this source"),
+                )
             })
         }
     }
@@ -297,7 +354,10 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
 impl From<Diagnostic> for Contents {
     /// A file that cannot be read.
     fn from(error: Diagnostic) -> Self {
-        Self { errors: vec![error], ..Self::default() }
+        Self {
+            errors: vec![error],
+            ..Self::default()
+        }
     }
 }
 

@@ -55,7 +55,13 @@ impl Comparison {
     pub fn same(object: &Value) -> Self {
         let [kind, namespace, name] = ["/kind", "/metadata/namespace", "/metadata/name"]
             .map(|pointer| text(object, pointer).to_owned());
-        Self { result: Verdict::Same, kind, namespace, name, details: Vec::new() }
+        Self {
+            result: Verdict::Same,
+            kind,
+            namespace,
+            name,
+            details: Vec::new(),
+        }
     }
 
     /// Adds a detail, once. The result becomes at least as bad as `verdict`.
@@ -85,22 +91,46 @@ pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Com
     let mut comparisons = Vec::new();
     // Files can define a resource several times, as for several environments. Each repetition is translated separately.
     let mut repetitions: BTreeMap<ObjectId, usize> = BTreeMap::new();
-    let mut translations: BTreeMap<usize, (LocalObjects, BTreeMap<ObjectId, usize>)> = BTreeMap::new();
+    let mut translations: BTreeMap<usize, (LocalObjects, BTreeMap<ObjectId, usize>)> =
+        BTreeMap::new();
     for (position, object) in objects.iter().enumerate() {
         let (comparison, found) = decode(object);
         comparisons.push(comparison);
-        let Some(Found { id, object: decoded, .. }) = found else { continue };
-        let repetition = *repetitions.entry(id.clone()).and_modify(|count| *count += 1).or_default();
+        let Some(Found {
+            id,
+            object: decoded,
+            ..
+        }) = found
+        else {
+            continue;
+        };
+        let repetition = *repetitions
+            .entry(id.clone())
+            .and_modify(|count| *count += 1)
+            .or_default();
         let (local, positions) = translations.entry(repetition).or_default();
         decoded.store(&id.key, local);
         positions.insert(id, position);
     }
     for (local, positions) in translations.values() {
         for finding in check_files(local, &settings) {
-            let Some(verdict) = findings::verdict(&finding) else { continue };
-            let AnalysisFinding { kind, key, field, message, .. } = finding;
-            let position = positions.get(&ObjectId { kind: kind.title(), key });
-            if let Some(Some(comparison)) = position.and_then(|position| comparisons.get_mut(*position)) {
+            let Some(verdict) = findings::verdict(&finding) else {
+                continue;
+            };
+            let AnalysisFinding {
+                kind,
+                key,
+                field,
+                message,
+                ..
+            } = finding;
+            let position = positions.get(&ObjectId {
+                kind: kind.title(),
+                key,
+            });
+            if let Some(Some(comparison)) =
+                position.and_then(|position| comparisons.get_mut(*position))
+            {
                 comparison.add(verdict, format!("{field}: {message}"));
             }
         }
@@ -113,20 +143,40 @@ fn decode(object: &Value) -> (Option<Comparison>, Option<Found>) {
     let (api, kind) = (text(object, "/apiVersion"), text(object, "/kind"));
     let read = || Contents::parse(object.to_string().as_bytes()).into_parts("");
     if !is_mesh_api(api) {
-        return (None, if kind == "Service" { read().0.pop() } else { None });
+        return (
+            None,
+            if kind == "Service" {
+                read().0.pop()
+            } else {
+                None
+            },
+        );
     }
     let mut comparison = Comparison::same(object);
     if kind == "EnvoyFilter" && istio::is_built_in_filter(object) {
-        return (Some(comparison.with(Verdict::NotNeeded, istio::INSTEAD_OF_BUILT_IN_FILTER)), None);
+        return (
+            Some(comparison.with(Verdict::NotNeeded, istio::INSTEAD_OF_BUILT_IN_FILTER)),
+            None,
+        );
     }
     let (mut found, problems) = read();
-    match problems.iter().find(|problem| problem.reason != Reason::FieldIgnored) {
+    match problems
+        .iter()
+        .find(|problem| problem.reason != Reason::FieldIgnored)
+    {
         Some(problem) if problem.reason == Reason::NotRead => return (None, None),
         Some(problem) => {
             let field = problem.field.iter().filter(|field| *field != "kind");
             let field: String = field.map(|field| format!("{field}: ")).collect();
-            let effect = if api.starts_with("security.") { "; a stricter policy replaces it" } else { "" };
-            comparison.add(Verdict::Unsupported, format!("{field}{}{effect}", problem.message));
+            let effect = if api.starts_with("security.") {
+                "; a stricter policy replaces it"
+            } else {
+                ""
+            };
+            comparison.add(
+                Verdict::Unsupported,
+                format!("{field}{}{effect}", problem.message),
+            );
         }
         None => {
             for finding in fields::findings(object) {

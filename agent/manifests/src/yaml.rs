@@ -34,7 +34,12 @@ impl Diagnostic {
 
     /// In the file as a whole.
     pub fn whole(reason: Reason, message: impl ToString) -> Self {
-        Self { reason, position: None, field: None, message: message.to_string() }
+        Self {
+            reason,
+            position: None,
+            field: None,
+            message: message.to_string(),
+        }
     }
 
     /// The problem of this file.
@@ -58,11 +63,18 @@ pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Diagnostic> {
     let text = text::decode(bytes)?;
     let mut documents = Vec::new();
     for (first_line, part) in text::json_objects(&text).unwrap_or_else(|| vec![(0, &text)]) {
-        let parsed: Result<Vec<Node>, Error> = serde_saphyr::from_multiple_with_options(part, options());
-        let moved = |position: Position| Position { line: position.line + first_line, ..position };
+        let parsed: Result<Vec<Node>, Error> =
+            serde_saphyr::from_multiple_with_options(part, options());
+        let moved = |position: Position| Position {
+            line: position.line + first_line,
+            ..position
+        };
         let parsed = parsed.map_err(|error| {
             let diagnostic = diagnostic(&error);
-            Diagnostic { position: diagnostic.position.map(moved), ..diagnostic }
+            Diagnostic {
+                position: diagnostic.position.map(moved),
+                ..diagnostic
+            }
         })?;
         documents.extend(
             parsed
@@ -100,13 +112,21 @@ fn options() -> Options {
 }
 
 fn diagnostic(error: &Error) -> Diagnostic {
-    let position = error.location().map(|at| Position { line: at.line(), column: at.column() });
+    let position = error.location().map(|at| Position {
+        line: at.line(),
+        column: at.column(),
+    });
     // An error inside an alias is reported without the alias around it.
     let mut inner = error.without_snippet();
     while let Error::AliasError { error, .. } = inner {
         inner = error.without_snippet();
     }
-    let mut message = inner.to_string().lines().next().unwrap_or_default().to_owned();
+    let mut message = inner
+        .to_string()
+        .lines()
+        .next()
+        .unwrap_or_default()
+        .to_owned();
     // The position is a field of its own.
     if let Some(at) = message.find(" at line ") {
         message.truncate(at);
@@ -116,9 +136,19 @@ fn diagnostic(error: &Error) -> Diagnostic {
         | Error::AliasReplayLimitExceeded { .. }
         | Error::AliasExpansionLimitExceeded { .. } => {
             let message = format!("too complex, or anchors that multiply: {message}");
-            Diagnostic { reason: Reason::TooComplex, position, field: None, message }
+            Diagnostic {
+                reason: Reason::TooComplex,
+                position,
+                field: None,
+                message,
+            }
         }
-        _ => Diagnostic { reason: Reason::Syntax, position, field: None, message },
+        _ => Diagnostic {
+            reason: Reason::Syntax,
+            position,
+            field: None,
+            message,
+        },
     }
 }
 

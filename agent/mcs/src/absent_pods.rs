@@ -30,8 +30,10 @@ impl AbsentPods {
         observed: &ObservedObjects,
         now: Duration,
     ) {
-        let headless =
-            desired.imports.iter().filter(|(_, import)| import.content.kind == ExportKind::Headless);
+        let headless = desired
+            .imports
+            .iter()
+            .filter(|(_, import)| import.content.kind == ExportKind::Headless);
         let namespaces: BTreeSet<_> = headless.map(|(id, _)| &id.namespace).collect();
         let before = std::mem::take(&mut self.kept_until);
         actions.retain(|action| {
@@ -40,12 +42,19 @@ impl AbsentPods {
                     && namespaces.contains(&id.namespace)
                     && !desired.imports.contains_key(*id)
             };
-            let Some(id) = deleted_import(action, observed).filter(is_absent) else { return true };
+            let Some(id) = deleted_import(action, observed).filter(is_absent) else {
+                return true;
+            };
             let until = before.get(id).copied().unwrap_or(now + KEEP);
             self.kept_until.insert(id.clone(), until);
             until <= now
         });
-        self.next_deletion = self.kept_until.values().copied().filter(|until| *until > now).min();
+        self.next_deletion = self
+            .kept_until
+            .values()
+            .copied()
+            .filter(|until| *until > now)
+            .min();
     }
 
     /// When the next postponed deletion is due.
@@ -57,10 +66,14 @@ impl AbsentPods {
 /// The import whose ServiceImport or derived Service the action deletes.
 fn deleted_import<'a>(action: &'a Action, observed: &'a ObservedObjects) -> Option<&'a ServiceId> {
     match action {
-        Action::Delete { object: Object::Import(id), .. } => Some(id),
-        Action::Delete { object: Object::Derived(name), .. } => {
-            Some(&observed.derived.get(name)?.content.as_ref()?.import)
-        }
+        Action::Delete {
+            object: Object::Import(id),
+            ..
+        } => Some(id),
+        Action::Delete {
+            object: Object::Derived(name),
+            ..
+        } => Some(&observed.derived.get(name)?.content.as_ref()?.import),
         _ => None,
     }
 }

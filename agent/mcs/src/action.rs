@@ -84,17 +84,23 @@ pub struct Owner {
 impl Action {
     /// The ServiceImport that owns the object, if there is one.
     pub fn owner(&self) -> Option<Object> {
-        let (Self::ApplyDerived { name, owner, .. } | Self::ApplySlice { name, owner, .. }) = self else {
+        let (Self::ApplyDerived { name, owner, .. } | Self::ApplySlice { name, owner, .. }) = self
+        else {
             return None;
         };
         let import = owner.name.parse().ok()?;
-        Some(Object::Import(ServiceId { namespace: name.namespace.clone(), name: import }))
+        Some(Object::Import(ServiceId {
+            namespace: name.namespace.clone(),
+            name: import,
+        }))
     }
 
     /// The object that the action writes.
     pub fn object(&self) -> Object {
         match self {
-            Self::ApplyImport { id, .. } | Self::ApplyImportStatus { id, .. } => Object::Import(id.clone()),
+            Self::ApplyImport { id, .. } | Self::ApplyImportStatus { id, .. } => {
+                Object::Import(id.clone())
+            }
             Self::ApplyDerived { name, .. } | Self::ApplyDerivedStatus { name, .. } => {
                 Object::Derived(name.clone())
             }

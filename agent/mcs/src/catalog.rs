@@ -90,7 +90,9 @@ pub struct Exporter {
 impl MergedService {
     /// The export of `cluster`.
     pub fn exporter(&self, cluster: &ClusterId) -> Option<&Exporter> {
-        self.exporters.iter().find(|exporter| &exporter.cluster == cluster)
+        self.exporters
+            .iter()
+            .find(|exporter| &exporter.cluster == cluster)
     }
 }
 

@@ -18,7 +18,9 @@ use federation_model::ServiceId;
 
 use super::action::Object;
 use super::catalog::Freshness;
-use super::content::{Condition, ConditionStatus, DerivedContent, ImportContent, ImportStatus, SliceContent};
+use super::content::{
+    Condition, ConditionStatus, DerivedContent, ImportContent, ImportStatus, SliceContent,
+};
 use super::input::Input;
 use super::observed::{ObjectName, ObservedObjects};
 
@@ -51,12 +53,16 @@ impl DesiredObjects {
             Object::Slice(name) => self.slices.get(name).map(|slice| &slice.import),
             Object::Export(_) | Object::Import(_) | Object::Property(_) => None,
         };
-        let ready =
-            import.and_then(|import| self.imports.get_mut(import)).map(|import| &mut import.status.ready);
+        let ready = import
+            .and_then(|import| self.imports.get_mut(import))
+            .map(|import| &mut import.status.ready);
         // One of several rejected objects is enough.
         if let Some(ready) = ready.filter(|ready| ready.reason != WRITE_REFUSED) {
             (ready.status, ready.reason) = (ConditionStatus::False, WRITE_REFUSED.to_owned());
-            ready.message = format!("The API server rejects {object}: {message}. {}", ready.message);
+            ready.message = format!(
+                "The API server rejects {object}: {message}. {}",
+                ready.message
+            );
         }
     }
 }
@@ -82,26 +88,47 @@ pub struct DesiredSlice {
 /// Computes the desired objects.
 pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObjects {
     let known = input.catalog.freshness != Freshness::Unknown;
-    let services = if known { services::services(input, observed) } else { Vec::new() };
+    let services = if known {
+        services::services(input, observed)
+    } else {
+        Vec::new()
+    };
     let mut desired = DesiredObjects {
         confirmed: input.catalog.freshness == Freshness::Confirmed,
         export_conditions: exports::conditions(input, observed, &services),
-        properties: if known { properties::properties(input, observed) } else { BTreeMap::new() },
+        properties: if known {
+            properties::properties(input, observed)
+        } else {
+            BTreeMap::new()
+        },
         ..DesiredObjects::default()
     };
     if observed.capabilities.imports.is_none() {
         return desired;
     }
     let gateways = slices::gateways(input, observed);
-    for service in services.iter().filter(|service| observed.namespaces.contains(&service.id.namespace)) {
+    for service in services
+        .iter()
+        .filter(|service| observed.namespaces.contains(&service.id.namespace))
+    {
         let import = imports::import(service, input, &observed.capabilities);
         // Objects that belong to another controller's ServiceImport are left to that controller.
-        if observed.imports.get(service.id).is_none_or(|import| import.managed) {
+        if observed
+            .imports
+            .get(service.id)
+            .is_none_or(|import| import.managed)
+        {
             if let Some((name, derived)) = derived::derived(service, input, observed) {
                 derived_slices::add(&mut desired.slices, &name, &derived, input, &gateways);
                 desired.derived.insert(name, derived);
             }
-            slices::add_exporters(&mut desired.slices, service, &import.content, input, &gateways);
+            slices::add_exporters(
+                &mut desired.slices,
+                service,
+                &import.content,
+                input,
+                &gateways,
+            );
         }
         desired.imports.insert(service.id.clone(), import);
     }

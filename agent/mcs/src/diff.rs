@@ -45,21 +45,43 @@ pub fn unmanaged_objects(desired: &DesiredObjects, observed: &ObservedObjects) -
         observed: &'a BTreeMap<K, Arc<ObservedObject<T>>>,
         object: impl Fn(K) -> Object + 'a,
     ) -> impl Iterator<Item = Object> + 'a {
-        let keys = desired.keys().filter(|key| observed.get(*key).is_some_and(|existing| !existing.managed));
+        let keys = desired
+            .keys()
+            .filter(|key| observed.get(*key).is_some_and(|existing| !existing.managed));
         keys.map(move |key| object(key.clone()))
     }
     unmanaged(&desired.imports, &observed.imports, Object::Import)
-        .chain(unmanaged(&desired.derived, &observed.derived, Object::Derived))
+        .chain(unmanaged(
+            &desired.derived,
+            &observed.derived,
+            Object::Derived,
+        ))
         .chain(unmanaged(&desired.slices, &observed.slices, Object::Slice))
-        .chain(unmanaged(&desired.properties, &observed.properties, Object::Property))
+        .chain(unmanaged(
+            &desired.properties,
+            &observed.properties,
+            Object::Property,
+        ))
         .collect()
 }
 
-fn property_actions(desired: &DesiredObjects, observed: &ObservedObjects, actions: &mut Vec<Action>) {
+fn property_actions(
+    desired: &DesiredObjects,
+    observed: &ObservedObjects,
+    actions: &mut Vec<Action>,
+) {
     for (name, value) in &desired.properties {
         let differs = |existing: &ObservedObject<String>| existing.content.as_ref() != Some(value);
-        if must_write(observed.properties.get(name), observed, desired.confirmed, differs) {
-            actions.push(Action::ApplyProperty { name: name.clone(), value: value.clone() });
+        if must_write(
+            observed.properties.get(name),
+            observed,
+            desired.confirmed,
+            differs,
+        ) {
+            actions.push(Action::ApplyProperty {
+                name: name.clone(),
+                value: value.clone(),
+            });
         }
     }
 }
@@ -80,8 +102,14 @@ fn must_write<T>(
 
 /// The managed ServiceImport as an owner of other objects. `None` until it exists, since its uid is not known before.
 fn import_owner<'a>(import: &'a ServiceId, observed: &'a ObservedObjects) -> Option<OwnerRef<'a>> {
-    let existing = observed.imports.get(import).filter(|import| import.managed && !import.deleting)?;
-    Some(OwnerRef { name: import.name.as_str(), uid: &existing.uid })
+    let existing = observed
+        .imports
+        .get(import)
+        .filter(|import| import.managed && !import.deleting)?;
+    Some(OwnerRef {
+        name: import.name.as_str(),
+        uid: &existing.uid,
+    })
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -92,7 +120,10 @@ struct OwnerRef<'a> {
 
 impl OwnerRef<'_> {
     fn to_owner(self) -> Owner {
-        Owner { name: self.name.to_owned(), uid: self.uid.to_owned() }
+        Owner {
+            name: self.name.to_owned(),
+            uid: self.uid.to_owned(),
+        }
     }
 
     fn owns<T>(self, object: &ObservedObject<T>) -> bool {

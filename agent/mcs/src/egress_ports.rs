@@ -41,12 +41,21 @@ pub struct EgressPorts {
 impl EgressPorts {
     /// No port is assigned yet.
     pub fn new(range: PortRange) -> Self {
-        Self { range, ports: Arc::default(), assigned: BTreeSet::new(), unassigned: BTreeSet::new() }
+        Self {
+            range,
+            ports: Arc::default(),
+            assigned: BTreeSet::new(),
+            unassigned: BTreeSet::new(),
+        }
     }
 
     /// Assigns a port to each of `wanted`, and releases all others. If the range is too small, the exporting clusters in
     /// `view` and their namespaces get fair shares. Returns whether an assignment changed.
-    pub fn assign(&mut self, wanted: impl IntoIterator<Item = ServicePortId>, view: &FederationView) -> bool {
+    pub fn assign(
+        &mut self,
+        wanted: impl IntoIterator<Item = ServicePortId>,
+        view: &FederationView,
+    ) -> bool {
         let mut wanted: BTreeSet<ServicePortId> = wanted.into_iter().collect();
         self.unassigned = shares::excess(&wanted, &self.ports, self.range.len(), view);
         wanted.retain(|id| !self.unassigned.contains(id));
@@ -131,20 +140,33 @@ impl EgressPorts {
             return None;
         }
         let digest = Sha256::digest(id.to_string().as_bytes());
-        let start = digest.iter().take(8).fold(0u64, |bits, byte| (bits << 8) | u64::from(*byte));
-        self.range.iter_from(start).find(|port| !self.assigned.contains(port))
+        let start = digest
+            .iter()
+            .take(8)
+            .fold(0u64, |bits, byte| (bits << 8) | u64::from(*byte));
+        self.range
+            .iter_from(start)
+            .find(|port| !self.assigned.contains(port))
     }
 }
 
 /// The ports in the EndpointSlices that list the gateways, for [`EgressPorts::adopt`].
 pub fn ports_in_use(observed: &ObservedObjects) -> BTreeMap<ServicePortId, NonZeroU16> {
-    let slices = observed.slices.iter().filter(|(_, slice)| slice.managed && !slice.deleting);
+    let slices = observed
+        .slices
+        .iter()
+        .filter(|(_, slice)| slice.managed && !slice.deleting);
     let mut found = BTreeMap::new();
     for (name, slice) in slices.filter_map(|(name, slice)| Some((name, slice.content.as_ref()?))) {
-        let Some((service, ports)) = served_by_gateways(name, &slice.role, observed) else { continue };
+        let Some((service, ports)) = served_by_gateways(name, &slice.role, observed) else {
+            continue;
+        };
         for slice_port in &slice.ports {
             if let Some(port) = ports.iter().find(|port| port.name == slice_port.name) {
-                let id = ServicePortId { service: service.clone(), port: port.port };
+                let id = ServicePortId {
+                    service: service.clone(),
+                    port: port.port,
+                };
                 // The slice that kube-proxy uses takes precedence.
                 let known = found.entry(id).or_insert(slice_port.port);
                 if matches!(slice.role, SliceRole::Derived { .. }) {
@@ -164,13 +186,30 @@ fn served_by_gateways<'a>(
 ) -> Option<(&'a ServiceId, &'a [ServicePort])> {
     match role {
         SliceRole::Derived { service } => {
-            let name = ObjectName { namespace: slice.namespace.clone(), name: service.clone() };
-            let derived = observed.derived.get(&name).filter(|service| service.managed)?.content.as_ref()?;
-            let is_intact = derived.ports.iter().all(|port| names::derived_port_name(port) == port.name);
+            let name = ObjectName {
+                namespace: slice.namespace.clone(),
+                name: service.clone(),
+            };
+            let derived = observed
+                .derived
+                .get(&name)
+                .filter(|service| service.managed)?
+                .content
+                .as_ref()?;
+            let is_intact = derived
+                .ports
+                .iter()
+                .all(|port| names::derived_port_name(port) == port.name);
             is_intact.then_some((&derived.import, &derived.ports))
         }
         SliceRole::Mcs { service, .. } => {
-            let spec = observed.imports.get(service)?.content.as_ref()?.spec.as_ref()?;
+            let spec = observed
+                .imports
+                .get(service)?
+                .content
+                .as_ref()?
+                .spec
+                .as_ref()?;
             (spec.kind == ExportKind::ClusterSetIp).then_some((service, &spec.ports))
         }
         SliceRole::Direct { .. } => None,
@@ -190,9 +229,17 @@ pub struct PortRangeExhausted {
 
 impl fmt::Display for PortRangeExhausted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { range, missing, first } = self;
+        let Self {
+            range,
+            missing,
+            first,
+        } = self;
         let listed: Vec<String> = first.iter().map(ToString::to_string).collect();
-        let more = if *missing > first.len() { " and others" } else { "" };
+        let more = if *missing > first.len() {
+            " and others"
+        } else {
+            ""
+        };
         write!(
             f,
             "all {} ports of [gateway] egress_ports = \"{range}\" are in use, and {missing} imported ports have none: \

@@ -42,10 +42,14 @@ pub fn export_events<'a>(
     before: impl IntoIterator<Item = &'a Condition> + Clone,
     after: &[Condition],
 ) -> Vec<EventContent> {
-    let is_valid =
-        !after.iter().any(|c| c.kind == ConditionKind::Valid && c.status == ConditionStatus::False);
+    let is_valid = !after
+        .iter()
+        .any(|c| c.kind == ConditionKind::Valid && c.status == ConditionStatus::False);
     let changed = |condition: &Condition| {
-        let old = before.clone().into_iter().find(|before| before.kind == condition.kind);
+        let old = before
+            .clone()
+            .into_iter()
+            .find(|before| before.kind == condition.kind);
         if old.is_some_and(|old| old.status == condition.status && old.reason == condition.reason) {
             return None;
         }
@@ -54,7 +58,11 @@ pub fn export_events<'a>(
     after.iter().filter_map(changed).collect()
 }
 
-fn event(condition: &Condition, old: Option<ConditionStatus>, is_valid: bool) -> Option<EventContent> {
+fn event(
+    condition: &Condition,
+    old: Option<ConditionStatus>,
+    is_valid: bool,
+) -> Option<EventContent> {
     use ConditionKind::{Conflict, Ready, Valid};
     use ConditionStatus::{False, True, Unknown};
     let (kind, reason) = match (condition.kind, condition.status) {
@@ -62,12 +70,18 @@ fn event(condition: &Condition, old: Option<ConditionStatus>, is_valid: bool) ->
         (Valid, True) if old == Some(False) => (EventKind::Normal, "Valid"),
         (Ready, True) if old != Some(True) => (EventKind::Normal, "Exported"),
         // For an invalid export, the Event of the condition `Valid` has the reason.
-        (Ready, False) if is_valid && condition.reason == "Failed" => (EventKind::Warning, "Refused"),
+        (Ready, False) if is_valid && condition.reason == "Failed" => {
+            (EventKind::Warning, "Refused")
+        }
         (Conflict, True) => (EventKind::Warning, "Conflict"),
         (Conflict, False) if old == Some(True) => (EventKind::Normal, "NoConflicts"),
         (Valid | Ready | Conflict, True | False | Unknown) => return None,
     };
-    Some(EventContent { kind, reason, message: shorten(&condition.message) })
+    Some(EventContent {
+        kind,
+        reason,
+        message: shorten(&condition.message),
+    })
 }
 
 fn valid_reason(reason: &str) -> &'static str {
@@ -90,7 +104,11 @@ pub fn unmanaged_event(object: &Object) -> EventContent {
         "{object} lacks the label {label}, so this controller does not manage it. Delete the object, or add the label to \
          hand it over to this controller."
     );
-    EventContent { kind: EventKind::Warning, reason: "NotOurs", message: shorten(&message) }
+    EventContent {
+        kind: EventKind::Warning,
+        reason: "NotOurs",
+        message: shorten(&message),
+    }
 }
 
 /// At most [`MAX_MESSAGE`] bytes of `text`.
@@ -99,8 +117,11 @@ fn shorten(text: &str) -> String {
         return text.to_owned();
     }
     let room = MAX_MESSAGE - '…'.len_utf8();
-    let mut short: String =
-        text.char_indices().take_while(|(at, c)| at + c.len_utf8() <= room).map(|(_, c)| c).collect();
+    let mut short: String = text
+        .char_indices()
+        .take_while(|(at, c)| at + c.len_utf8() <= room)
+        .map(|(_, c)| c)
+        .collect();
     short.push('…');
     short
 }

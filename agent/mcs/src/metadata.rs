@@ -20,18 +20,26 @@ pub(crate) fn importable_labels(exported: &BTreeMap<String, String>) -> BTreeMap
     let valid = |(key, value): &(&String, &String)| {
         is_qualified_name(key) && !is_reserved(key) && is_label_value(value)
     };
-    exported.iter().filter(valid).map(|(key, value)| (key.clone(), value.clone())).collect()
+    exported
+        .iter()
+        .filter(valid)
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect()
 }
 
 /// The valid ones of the exported annotations, in the order of their keys, up to the maximum size.
-pub(crate) fn importable_annotations(exported: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+pub(crate) fn importable_annotations(
+    exported: &BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
     // Unlike labels, annotations may have upper-case letters in their prefix.
     let valid = |key: &str| is_qualified_name(&key.to_ascii_lowercase()) && !is_reserved(key);
     let mut remaining = MAX_ANNOTATIONS;
     let mut annotations = BTreeMap::new();
     for (key, value) in exported.iter().filter(|(key, _)| valid(key)) {
         let size = key.len().saturating_add(value.len());
-        let Some(rest) = remaining.checked_sub(size) else { break };
+        let Some(rest) = remaining.checked_sub(size) else {
+            break;
+        };
         remaining = rest;
         annotations.insert(key.clone(), value.clone());
     }
@@ -62,7 +70,8 @@ fn is_dns_label(text: &str) -> bool {
 
 fn is_label_value(text: &str) -> bool {
     let inside = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    text.is_empty() || (text.len() <= MAX_NAME && text.chars().all(inside) && has_alphanumeric_ends(text))
+    text.is_empty()
+        || (text.len() <= MAX_NAME && text.chars().all(inside) && has_alphanumeric_ends(text))
 }
 
 fn has_alphanumeric_ends(text: &str) -> bool {

@@ -48,20 +48,30 @@ const HASH_DIGITS: usize = 10;
 /// The derived Service of an import under a name that clients can use: `<name>-clusterset`. `None` if that is no valid name.
 pub fn readable_name(import: &ServiceId) -> Option<ObjectName> {
     let name = format!("{}{READABLE_SUFFIX}", import.name);
-    let is_valid =
-        name.len() <= MAX_SERVICE_NAME && name.starts_with(|first: char| first.is_ascii_lowercase());
-    is_valid.then(|| ObjectName { namespace: import.namespace.clone(), name })
+    let is_valid = name.len() <= MAX_SERVICE_NAME
+        && name.starts_with(|first: char| first.is_ascii_lowercase());
+    is_valid.then(|| ObjectName {
+        namespace: import.namespace.clone(),
+        name,
+    })
 }
 
 /// The derived Service of an import under a name that is always free: `isthmus-<hash of namespace/name>`.
 pub fn derived_name(import: &ServiceId) -> ObjectName {
     let hash = hash(&[import.namespace.as_str(), "/", import.name.as_str()]);
-    ObjectName { namespace: import.namespace.clone(), name: format!("isthmus-{hash}") }
+    ObjectName {
+        namespace: import.namespace.clone(),
+        name: format!("isthmus-{hash}"),
+    }
 }
 
 /// The name of a port of a derived Service, such as `p80`, or `p53-udp`.
 pub fn derived_port_name(port: &ServicePort) -> Option<PortName> {
-    let suffix = if port.protocol == Protocol::Udp { "-udp" } else { "" };
+    let suffix = if port.protocol == Protocol::Udp {
+        "-udp"
+    } else {
+        ""
+    };
     format!("p{}{suffix}", port.port).parse().ok()
 }
 
@@ -72,9 +82,25 @@ pub fn derived_slice_name(import: &ServiceId, family: IpFamily, index: usize) ->
 
 /// The EndpointSlice with what `source` exports of `import`: `<service>-<cluster>-<hash>-v4`, with `-1`, `-2` and so on
 /// appended to further ones. The hash distinguishes service `a-b` in cluster `c` from `a` in `b-c`.
-pub fn mcs_slice_name(import: &ServiceId, source: &ClusterId, family: IpFamily, index: usize) -> ObjectName {
-    let hash = hash(&[import.namespace.as_str(), "/", import.name.as_str(), "/", source.as_str()]);
-    slice_name(import, &format!("{}-{source}-{hash}", import.name), family, index)
+pub fn mcs_slice_name(
+    import: &ServiceId,
+    source: &ClusterId,
+    family: IpFamily,
+    index: usize,
+) -> ObjectName {
+    let hash = hash(&[
+        import.namespace.as_str(),
+        "/",
+        import.name.as_str(),
+        "/",
+        source.as_str(),
+    ]);
+    slice_name(
+        import,
+        &format!("{}-{source}-{hash}", import.name),
+        family,
+        index,
+    )
 }
 
 fn slice_name(import: &ServiceId, prefix: &str, family: IpFamily, index: usize) -> ObjectName {
@@ -82,7 +108,10 @@ fn slice_name(import: &ServiceId, prefix: &str, family: IpFamily, index: usize) 
     if index > 0 {
         name.push_str(&format!("-{index}"));
     }
-    ObjectName { namespace: import.namespace.clone(), name }
+    ObjectName {
+        namespace: import.namespace.clone(),
+        name,
+    }
 }
 
 fn family_suffix(family: IpFamily) -> &'static str {
@@ -99,10 +128,16 @@ fn hash(parts: &[&str]) -> String {
     for part in parts {
         digest.update(part.as_bytes());
     }
-    let bits = digest.finalize().iter().take(8).fold(0u64, |bits, byte| (bits << 8) | u64::from(*byte));
+    let bits = digest
+        .finalize()
+        .iter()
+        .take(8)
+        .fold(0u64, |bits, byte| (bits << 8) | u64::from(*byte));
     let digit = |index: usize| {
         let value = (bits >> (59 - 5 * index)) & 31;
-        ALPHABET.get(usize::try_from(value).unwrap_or_default()).map_or('a', |byte| char::from(*byte))
+        ALPHABET
+            .get(usize::try_from(value).unwrap_or_default())
+            .map_or('a', |byte| char::from(*byte))
     };
     (0..HASH_DIGITS).map(digit).collect()
 }
@@ -127,7 +162,10 @@ mod tests {
         assert_ne!(mcs("demo/a-b", "c", 0), mcs("demo/a", "b-c", 0));
         assert_ne!(mcs("demo/a", "b", 0), mcs("other/a", "b", 0));
         let long = "x".repeat(63);
-        assert_eq!(readable_name(&id("demo/echo")).unwrap().name, "echo-clusterset");
+        assert_eq!(
+            readable_name(&id("demo/echo")).unwrap().name,
+            "echo-clusterset"
+        );
         assert_eq!(readable_name(&id(&format!("demo/{long}"))), None);
         assert!(mcs(&format!("demo/{long}"), &long, 9).len() <= 253);
     }

@@ -122,7 +122,11 @@ pub enum ImportField {
 
 impl ImportField {
     /// All fields.
-    pub const ALL: [Self; 3] = [Self::IpFamilies, Self::InternalTrafficPolicy, Self::TrafficDistribution];
+    pub const ALL: [Self; 3] = [
+        Self::IpFamilies,
+        Self::InternalTrafficPolicy,
+        Self::TrafficDistribution,
+    ];
 
     /// The field's name in the schema.
     pub fn as_str(self) -> &'static str {

@@ -40,27 +40,56 @@ pub fn render(action: &Action, observed: &ObservedObjects, now: &Time) -> Option
     let (status, body) = match action {
         Action::ApplyImport { id, content } => {
             let existing = observed.imports.get(id).map(AsRef::as_ref);
-            (false, import::body(capabilities.imports?, id, content, existing, &capabilities.import_lacks))
+            (
+                false,
+                import::body(
+                    capabilities.imports?,
+                    id,
+                    content,
+                    existing,
+                    &capabilities.import_lacks,
+                ),
+            )
         }
         Action::ApplyImportStatus { id, status } => {
             let existing = observed.imports.get(id).map(AsRef::as_ref);
-            (true, import::status(capabilities.imports?, id, status, existing, now))
+            (
+                true,
+                import::status(capabilities.imports?, id, status, existing, now),
+            )
         }
-        Action::ApplyDerived { name, owner, content } => {
-            (false, derived::body(capabilities.imports?, name, owner, content))
-        }
+        Action::ApplyDerived {
+            name,
+            owner,
+            content,
+        } => (
+            false,
+            derived::body(capabilities.imports?, name, owner, content),
+        ),
         Action::ApplyDerivedStatus { name, content } => (true, derived::status(name, content)),
-        Action::ApplySlice { name, owner, content } => {
-            (false, slice::body(capabilities.imports?, name, owner, content))
-        }
+        Action::ApplySlice {
+            name,
+            owner,
+            content,
+        } => (
+            false,
+            slice::body(capabilities.imports?, name, owner, content),
+        ),
         Action::ApplyExportStatus { id, conditions } => {
             let existing = observed.exports.get(id).map(AsRef::as_ref);
-            (true, export::status(capabilities.exports?, id, conditions, existing, now))
+            (
+                true,
+                export::status(capabilities.exports?, id, conditions, existing, now),
+            )
         }
         Action::ApplyProperty { name, value } => (false, property::body(name, value)),
         Action::Delete { .. } => return None,
     };
-    Some(Patch { object: action.object(), status, body })
+    Some(Patch {
+        object: action.object(),
+        status,
+        body,
+    })
 }
 
 fn mcs_version(version: McsVersion) -> String {
@@ -105,7 +134,10 @@ fn object(api_version: &str, kind: &str, content: Value, name: Map<String, Value
 /// The fields `name` and `namespace` of the metadata.
 fn name_metadata(name: &str, namespace: Option<&str>) -> Map<String, Value> {
     let namespace = namespace.map(|namespace| ("namespace".to_owned(), namespace.into()));
-    [("name".to_owned(), name.into())].into_iter().chain(namespace).collect()
+    [("name".to_owned(), name.into())]
+        .into_iter()
+        .chain(namespace)
+        .collect()
 }
 
 #[cfg(test)]

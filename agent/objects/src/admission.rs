@@ -53,7 +53,10 @@ pub fn review(object: &Value) -> Option<Objection> {
     let mut kinds = TABLE_KINDS.iter().map(|table| &table.kind);
     let kind = kinds.find(|kind| (kind.resource.group, kind.resource.kind) == (group, name))?;
     // As from a watch: the API server has validated the metadata.
-    let (key, json) = (Document::from_value(object).ok()?.key().clone(), object.to_string());
+    let (key, json) = (
+        Document::from_value(object).ok()?.key().clone(),
+        object.to_string(),
+    );
     let finding = (kind.decode)(&Document::from_json(key, &json))
         .err()
         .filter(|finding| finding.verdict == Verdict::Invalid || kind.resource.is_of_istio())?;
@@ -61,7 +64,11 @@ pub fn review(object: &Value) -> Option<Objection> {
         || (kind.resource.is_of_istio()
             && finding.verdict == Verdict::Invalid
             && is_invalid_in_istio(&finding.message));
-    Some(Objection { resource: &kind.resource, finding, is_certain })
+    Some(Objection {
+        resource: &kind.resource,
+        finding,
+        is_certain,
+    })
 }
 
 fn is_invalid_in_istio(message: &str) -> bool {
@@ -79,8 +86,11 @@ mod tests {
     use super::*;
 
     fn objection(kind: &str, spec: &Value) -> Option<Objection> {
-        let resource =
-            TABLE_KINDS.iter().map(|table| table.kind.resource).find(|known| known.kind == kind).unwrap();
+        let resource = TABLE_KINDS
+            .iter()
+            .map(|table| table.kind.resource)
+            .find(|known| known.kind == kind)
+            .unwrap();
         let metadata = json!({ "namespace": "shop", "name": "web" });
         review(
             &json!({ "apiVersion": resource.api_version("v1"), "kind": kind, "metadata": metadata, "spec": spec }),
@@ -93,7 +103,11 @@ mod tests {
 
     #[test]
     fn misspelled_field_is_rejected_with_a_suggestion() {
-        let objection = objection("AuthorizationPolicy", &operation(json!({ "method": ["GET"] }))).unwrap();
+        let objection = objection(
+            "AuthorizationPolicy",
+            &operation(json!({ "method": ["GET"] })),
+        )
+        .unwrap();
         let text = objection.finding.to_string();
         assert!(
             objection.is_certain
@@ -107,16 +121,23 @@ mod tests {
     fn only_what_istio_rejects_too_is_certainly_invalid() {
         let source = |fields| json!({ "rules": [{ "from": [{ "source": fields }] }] });
         let when = |key| json!({ "rules": [{ "when": [{ "key": key, "values": ["a"] }] }] });
-        let balancer =
-            |name| json!({ "host": "web", "trafficPolicy": { "loadBalancer": { "simple": name } } });
+        let balancer = |name| json!({ "host": "web", "trafficPolicy": { "loadBalancer": { "simple": name } } });
         let policy = "AuthorizationPolicy";
         for (kind, spec, expected) in [
             (policy, operation(json!({ "methods": ["GET"] })), None),
             (policy, operation(json!({ "methods": "GET" })), Some(true)),
             (policy, operation(json!({ "methods": null })), Some(false)),
             (policy, operation(json!({ "ports": ["0"] })), Some(true)),
-            (policy, operation(json!({ "notPaths": ["/a/**"] })), Some(false)),
-            (policy, source(json!({ "ipBlocks": ["10.0.0/8"] })), Some(true)),
+            (
+                policy,
+                operation(json!({ "notPaths": ["/a/**"] })),
+                Some(false),
+            ),
+            (
+                policy,
+                source(json!({ "ipBlocks": ["10.0.0/8"] })),
+                Some(true),
+            ),
             (policy, source(json!({ "trustDomains": ["a"] })), None),
             (policy, when("source.name"), Some(true)),
             (policy, when("experimental.envoy.filters.a[b]"), Some(false)),
@@ -125,12 +146,24 @@ mod tests {
                 json!({ "targetRefs": [{ "kind": "Service", "name": "web", "namespace": "a" }] }),
                 Some(false),
             ),
-            ("PeerAuthentication", json!({ "mtls": { "mode": "strict" } }), Some(true)),
+            (
+                "PeerAuthentication",
+                json!({ "mtls": { "mode": "strict" } }),
+                Some(true),
+            ),
             ("DestinationRule", balancer("ROUND"), Some(true)),
             ("DestinationRule", balancer("PASSTHROUGH"), None),
-            ("RateLimitPolicy", json!({ "limits": [{ "requests": 1, "paths": ["/a/**"] }] }), Some(true)),
+            (
+                "RateLimitPolicy",
+                json!({ "limits": [{ "requests": 1, "paths": ["/a/**"] }] }),
+                Some(true),
+            ),
         ] {
-            assert_eq!(objection(kind, &spec).map(|objection| objection.is_certain), expected, "{spec}");
+            assert_eq!(
+                objection(kind, &spec).map(|objection| objection.is_certain),
+                expected,
+                "{spec}"
+            );
         }
     }
 }

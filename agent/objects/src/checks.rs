@@ -12,10 +12,15 @@ use crate::{FieldPath, Finding};
 const MAX_SUBDOMAIN: usize = 253;
 
 /// An id that must be there.
-pub(crate) fn id<T: FromStr<Err = InvalidId>>(text: Option<&str>, field: FieldPath) -> Result<T, Finding> {
+pub(crate) fn id<T: FromStr<Err = InvalidId>>(
+    text: Option<&str>,
+    field: FieldPath,
+) -> Result<T, Finding> {
     match text {
         None => Err(Finding::new(field, "is missing")),
-        Some(text) => text.parse().map_err(|error: InvalidId| Finding::new(field, error.to_string())),
+        Some(text) => text
+            .parse()
+            .map_err(|error: InvalidId| Finding::new(field, error.to_string())),
     }
 }
 
@@ -26,10 +31,14 @@ pub(crate) fn subdomain(name: &str) -> Result<(), Finding> {
         return Err(invalid("is missing".to_owned()));
     }
     if name.len() > MAX_SUBDOMAIN {
-        return Err(invalid(format!("has {} bytes, more than {MAX_SUBDOMAIN}", name.len())));
+        return Err(invalid(format!(
+            "has {} bytes, more than {MAX_SUBDOMAIN}",
+            name.len()
+        )));
     }
     let is_valid_part = |part: &str| {
-        let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
+        let edge =
+            |c: Option<char>| c.is_some_and(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
         edge(part.chars().next())
             && edge(part.chars().next_back())
             && part.chars().all(|c| c == '-' || edge(Some(c)))
@@ -55,7 +64,11 @@ pub(crate) fn unknown_field(name: &str, known: &[&str]) -> String {
 pub(crate) fn similar<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
     let name = short(name).to_lowercase();
     let distance = |known: &&str| strsim::damerau_levenshtein(&name, &known.to_lowercase());
-    known.iter().copied().min_by_key(distance).filter(|known| distance(known) <= 2)
+    known
+        .iter()
+        .copied()
+        .min_by_key(distance)
+        .filter(|known| distance(known) <= 2)
 }
 
 /// The number, protocol and name of a port at `path`.
@@ -66,10 +79,18 @@ pub(crate) fn port(
     name: Option<&str>,
 ) -> Result<(), Finding> {
     if let Some(number) = number.filter(|number| !(1..=65_535).contains(number)) {
-        return Err(Finding::new(path.key("port"), format!("{number} is not a port number; 1 to 65535 are")));
+        return Err(Finding::new(
+            path.key("port"),
+            format!("{number} is not a port number; 1 to 65535 are"),
+        ));
     }
-    if let Some(other) = protocol.filter(|protocol| !matches!(*protocol, "" | "TCP" | "UDP" | "SCTP")) {
-        let message = format!("{:?} is not a protocol; TCP, UDP and SCTP are", short(other));
+    if let Some(other) =
+        protocol.filter(|protocol| !matches!(*protocol, "" | "TCP" | "UDP" | "SCTP"))
+    {
+        let message = format!(
+            "{:?} is not a protocol; TCP, UDP and SCTP are",
+            short(other)
+        );
         return Err(Finding::new(path.key("protocol"), message));
     }
     match name {
@@ -88,7 +109,10 @@ pub(crate) fn address(address_type: &str, text: &str, field: FieldPath) -> Resul
     if valid {
         Ok(())
     } else {
-        Err(Finding::new(field, format!("{:?} is not an {address_type} address", short(text))))
+        Err(Finding::new(
+            field,
+            format!("{:?} is not an {address_type} address", short(text)),
+        ))
     }
 }
 

@@ -55,12 +55,19 @@ pub enum Verdict {
 impl Finding {
     /// An error in a field.
     pub fn new(field: FieldPath, message: impl Into<String>) -> Self {
-        Self { field, message: message.into(), verdict: Verdict::Invalid }
+        Self {
+            field,
+            message: message.into(),
+            verdict: Verdict::Invalid,
+        }
     }
 
     /// Why the agent has no use for an object.
     pub fn unused(field: FieldPath, message: impl Into<String>) -> Self {
-        Self { verdict: Verdict::Unused, ..Self::new(field, message) }
+        Self {
+            verdict: Verdict::Unused,
+            ..Self::new(field, message)
+        }
     }
 
     fn of_serde(error: &serde_path_to_error::Error<serde_json::Error>) -> Self {
@@ -108,7 +115,10 @@ struct WithSpec<T> {
 impl<'a> Document<'a> {
     /// An object of the API server, whose namespace and name are `key`.
     pub fn from_json(key: ObjectKey, json: &'a str) -> Self {
-        Self { key, body: Body::Json(json, OnceCell::new()) }
+        Self {
+            key,
+            body: Body::Json(json, OnceCell::new()),
+        }
     }
 
     /// An object of a file.
@@ -116,10 +126,16 @@ impl<'a> Document<'a> {
     /// # Errors
     /// When its namespace or name is no text.
     pub fn from_value(value: &'a Value) -> Result<Self, Finding> {
-        let mut document = Self { key: ObjectKey::default(), body: Body::Value(value) };
+        let mut document = Self {
+            key: ObjectKey::default(),
+            body: Body::Value(value),
+        };
         let Identified { metadata } = document.parse()?;
         let text = |text: Option<String>| text.unwrap_or_default().into();
-        document.key = ObjectKey { namespace: text(metadata.namespace), name: text(metadata.name) };
+        document.key = ObjectKey {
+            namespace: text(metadata.namespace),
+            name: text(metadata.name),
+        };
         Ok(document)
     }
 
@@ -141,14 +157,18 @@ impl<'a> Document<'a> {
             Body::Value(value) => Ok(value),
             Body::Json(json, tree) => {
                 let tree = tree.get_or_init(|| serde_json::from_str(json));
-                tree.as_ref().map_err(|error| Finding::new(FieldPath::default(), error.to_string()))
+                tree.as_ref()
+                    .map_err(|error| Finding::new(FieldPath::default(), error.to_string()))
             }
         }
     }
 
     /// A document with the same namespace and name, and other contents.
     pub(crate) fn with_tree<'b>(&self, tree: &'b Value) -> Document<'b> {
-        Document { key: self.key.clone(), body: Body::Value(tree) }
+        Document {
+            key: self.key.clone(),
+            body: Body::Value(tree),
+        }
     }
 
     /// As [`parse`](Self::parse), but without a tree, for kinds that change often. It compiles a second deserializer for `T`.
@@ -185,13 +205,23 @@ impl<'a> Document<'a> {
     /// # Errors
     /// With the first unknown field.
     pub fn only_fields(&self, path: &[&str], known: &[&str]) -> Result<(), Finding> {
-        let Body::Value(value) = self.body else { return Ok(()) };
-        let map = path.iter().try_fold(value, |value, key| value.get(key)).and_then(Value::as_object);
-        match map.into_iter().flatten().find(|(key, _)| !known.contains(&key.as_str())) {
+        let Body::Value(value) = self.body else {
+            return Ok(());
+        };
+        let map = path
+            .iter()
+            .try_fold(value, |value, key| value.get(key))
+            .and_then(Value::as_object);
+        match map
+            .into_iter()
+            .flatten()
+            .find(|(key, _)| !known.contains(&key.as_str()))
+        {
             None => Ok(()),
-            Some((key, _)) => {
-                Err(Finding::new(FieldPath::of(path).key(key), checks::unknown_field(key, known)))
-            }
+            Some((key, _)) => Err(Finding::new(
+                FieldPath::of(path).key(key),
+                checks::unknown_field(key, known),
+            )),
         }
     }
 
@@ -216,10 +246,16 @@ impl<'a> Document<'a> {
     /// # Errors
     /// When no Service can have them.
     pub fn service_id(&self) -> Result<ServiceId, Finding> {
-        Ok(ServiceId { namespace: self.namespace()?, name: self.name()? })
+        Ok(ServiceId {
+            namespace: self.namespace()?,
+            name: self.name()?,
+        })
     }
 }
 
 fn checked<T: FromStr<Err = InvalidId>>(field: &str, text: &str) -> Result<T, Finding> {
-    checks::id((!text.is_empty()).then_some(text), FieldPath::of(&["metadata", field]))
+    checks::id(
+        (!text.is_empty()).then_some(text),
+        FieldPath::of(&["metadata", field]),
+    )
 }

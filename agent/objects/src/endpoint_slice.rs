@@ -7,7 +7,9 @@ use federation_model::ServiceId;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
 use crate::local_objects::put;
-use crate::{Document, FieldPath, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored, checks};
+use crate::{
+    Document, FieldPath, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored, checks,
+};
 
 /// The label that names the Service of an EndpointSlice.
 pub const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
@@ -16,8 +18,12 @@ pub const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 pub type Slices = BTreeMap<String, Arc<EndpointSlice>>;
 
 impl Kind for EndpointSlice {
-    const RESOURCE: Resource =
-        Resource::namespaced("discovery.k8s.io", &["v1"], "EndpointSlice", "EndpointSlices");
+    const RESOURCE: Resource = Resource::namespaced(
+        "discovery.k8s.io",
+        &["v1"],
+        "EndpointSlice",
+        "EndpointSlices",
+    );
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let slice: Self = document.parse()?;
@@ -25,13 +31,20 @@ impl Kind for EndpointSlice {
         checks::subdomain(&document.key().name)?;
         let kind = slice.address_type.as_str();
         if !matches!(kind, "IPv4" | "IPv6" | "FQDN") {
-            let message =
-                format!("{:?} is not an address type; IPv4, IPv6 and FQDN are", checks::short(kind));
+            let message = format!(
+                "{:?} is not an address type; IPv4, IPv6 and FQDN are",
+                checks::short(kind)
+            );
             return Err(Finding::new(FieldPath::of(&["addressType"]), message));
         }
         for (index, port) in slice.ports.iter().flatten().enumerate() {
             let path = FieldPath::of(&["ports"]).index(index);
-            checks::port(path, port.port, port.protocol.as_deref(), port.name.as_deref())?;
+            checks::port(
+                path,
+                port.port,
+                port.protocol.as_deref(),
+                port.name.as_deref(),
+            )?;
         }
         for (index, endpoint) in slice.endpoints.iter().flatten().enumerate() {
             let path = FieldPath::of(&["endpoints"]).index(index).key("addresses");
@@ -45,11 +58,14 @@ impl Kind for EndpointSlice {
         let labels = FieldPath::of(&["metadata", "labels"]);
         match service_name(&slice) {
             None => {
-                let message = format!("has no label {SERVICE_NAME_LABEL}: it belongs to no Service");
+                let message =
+                    format!("has no label {SERVICE_NAME_LABEL}: it belongs to no Service");
                 Err(Finding::unused(labels, message))
             }
-            name => checks::id::<federation_model::ServiceName>(name, labels.key(SERVICE_NAME_LABEL))
-                .map(|_| slice),
+            name => {
+                checks::id::<federation_model::ServiceName>(name, labels.key(SERVICE_NAME_LABEL))
+                    .map(|_| slice)
+            }
         }
     }
 }
@@ -61,10 +77,17 @@ fn service_name(slice: &EndpointSlice) -> Option<&str> {
 
 impl Stored for EndpointSlice {
     fn store(self: Arc<Self>, key: &ObjectKey, objects: &mut LocalObjects) -> bool {
-        let (namespace, name) =
-            (key.namespace.parse().ok(), service_name(&self).and_then(|name| name.parse().ok()));
-        let (Some(namespace), Some(name)) = (namespace, name) else { return false };
-        let slices = objects.slices.entry(ServiceId { namespace, name }).or_default();
+        let (namespace, name) = (
+            key.namespace.parse().ok(),
+            service_name(&self).and_then(|name| name.parse().ok()),
+        );
+        let (Some(namespace), Some(name)) = (namespace, name) else {
+            return false;
+        };
+        let slices = objects
+            .slices
+            .entry(ServiceId { namespace, name })
+            .or_default();
         put(Arc::make_mut(slices), key.name.as_ref().to_owned(), self)
     }
 }

@@ -7,7 +7,9 @@ use k8s_openapi::api::core::v1::{EndpointAddress, EndpointSubset, Endpoints};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
 
 use crate::local_objects::put;
-use crate::{Document, FieldPath, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored, checks};
+use crate::{
+    Document, FieldPath, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored, checks,
+};
 
 impl Kind for Endpoints {
     const RESOURCE: Resource = Resource::namespaced("", &["v1"], "Endpoints", "Endpoints");
@@ -19,15 +21,25 @@ impl Kind for Endpoints {
             let path = FieldPath::of(&["subsets"]).index(index);
             for (index, port) in subset.ports.iter().flatten().enumerate() {
                 let path = path.clone().key("ports").index(index);
-                checks::port(path, Some(port.port), port.protocol.as_deref(), port.name.as_deref())?;
+                checks::port(
+                    path,
+                    Some(port.port),
+                    port.protocol.as_deref(),
+                    port.name.as_deref(),
+                )?;
             }
-            for (field, addresses) in
-                [("addresses", &subset.addresses), ("notReadyAddresses", &subset.not_ready_addresses)]
-            {
+            for (field, addresses) in [
+                ("addresses", &subset.addresses),
+                ("notReadyAddresses", &subset.not_ready_addresses),
+            ] {
                 for (index, address) in addresses.iter().flatten().enumerate() {
                     if address.ip.parse::<IpAddr>().is_err() {
-                        let message = format!("{:?} is not an IP address", checks::short(&address.ip));
-                        return Err(Finding::new(path.key(field).index(index).key("ip"), message));
+                        let message =
+                            format!("{:?} is not an IP address", checks::short(&address.ip));
+                        return Err(Finding::new(
+                            path.key(field).index(index).key("ip"),
+                            message,
+                        ));
                     }
                 }
             }
@@ -38,7 +50,9 @@ impl Kind for Endpoints {
 
 impl Stored for Endpoints {
     fn store(self: Arc<Self>, key: &ObjectKey, objects: &mut LocalObjects) -> bool {
-        let Some(service) = key.service_id() else { return false };
+        let Some(service) = key.service_id() else {
+            return false;
+        };
         let slices = Arc::make_mut(objects.slices.entry(service).or_default());
         let mut changed = false;
         for (index, subset) in self.subsets.iter().flatten().enumerate() {
@@ -55,13 +69,19 @@ impl Stored for Endpoints {
 /// The addresses of one family as an EndpointSlice.
 fn slice(subset: &EndpointSubset, address_type: &str) -> EndpointSlice {
     let is_of_type = |address: &&EndpointAddress| {
-        address.ip.parse().is_ok_and(|ip: IpAddr| ip.is_ipv6() == (address_type == "IPv6"))
+        address
+            .ip
+            .parse()
+            .is_ok_and(|ip: IpAddr| ip.is_ipv6() == (address_type == "IPv6"))
     };
     let endpoints = |addresses: &Option<Vec<EndpointAddress>>, ready| {
         let addresses = addresses.iter().flatten().filter(is_of_type);
         let endpoint = |address: &EndpointAddress| Endpoint {
             addresses: vec![address.ip.clone()],
-            conditions: Some(EndpointConditions { ready: Some(ready), ..EndpointConditions::default() }),
+            conditions: Some(EndpointConditions {
+                ready: Some(ready),
+                ..EndpointConditions::default()
+            }),
             hostname: address.hostname.clone(),
             ..Endpoint::default()
         };
@@ -78,7 +98,10 @@ fn slice(subset: &EndpointSubset, address_type: &str) -> EndpointSlice {
     EndpointSlice {
         address_type: address_type.to_owned(),
         endpoints: Some(all),
-        ports: subset.ports.as_ref().map(|ports| ports.iter().map(port).collect()),
+        ports: subset
+            .ports
+            .as_ref()
+            .map(|ports| ports.iter().map(port).collect()),
         ..EndpointSlice::default()
     }
 }

@@ -24,23 +24,38 @@ pub fn fail_closed(resource: &Resource, object: &Value) -> Option<Value> {
         .iter()
         .find(|table| table.kind.resource == *resource && is_security_policy(resource))?
         .kind;
-    let spec = object.get("spec").and_then(Value::as_object).cloned().unwrap_or_default();
+    let spec = object
+        .get("spec")
+        .and_then(Value::as_object)
+        .cloned()
+        .unwrap_or_default();
     let policy = Policy { kind, spec };
     let mut metadata = object.get("metadata")?.as_object()?.clone();
     let (fields, strictest) = match resource.kind {
-        "AuthorizationPolicy" => (policy.authorization(), json!({ "action": "DENY", "rules": [{}] })),
+        "AuthorizationPolicy" => (
+            policy.authorization(),
+            json!({ "action": "DENY", "rules": [{}] }),
+        ),
         "PeerAuthentication" => {
             // The oldest one of a scope applies.
             metadata.remove("creationTimestamp");
             let strict = json!({ "mtls": { "mode": "STRICT" } });
             (strict.clone(), strict)
         }
-        "RequestAuthentication" => {
-            (policy.request_authentication(), json!({ "jwtRules": [unknown_issuer()] }))
-        }
-        _ => (json!({ "limits": policy.readable("limits") }), json!({ "limits": [] })),
+        "RequestAuthentication" => (
+            policy.request_authentication(),
+            json!({ "jwtRules": [unknown_issuer()] }),
+        ),
+        _ => (
+            json!({ "limits": policy.readable("limits") }),
+            json!({ "limits": [] }),
+        ),
     };
-    let fields = if policy.accepts(fields.clone()) { fields } else { strictest };
+    let fields = if policy.accepts(fields.clone()) {
+        fields
+    } else {
+        strictest
+    };
     let spec = merge(policy.selection().unwrap_or_default(), fields);
     let replacement = json!({ "metadata": metadata, "spec": spec });
     if policy.decodes(&replacement) {
@@ -67,28 +82,41 @@ impl Policy {
 
     /// The valid entries of a list.
     fn readable(&self, list: &str) -> Vec<&Value> {
-        entries(self.spec.get(list)).filter(|entry| self.accepts(json!({ list: [entry] }))).collect()
+        entries(self.spec.get(list))
+            .filter(|entry| self.accepts(json!({ list: [entry] })))
+            .collect()
     }
 
     /// `None` if it cannot be read. The policy then applies to all workloads that it could select.
     fn selection(&self) -> Option<Fields> {
         let mut selection = self.spec.clone();
         selection.retain(|name, _| SELECTION.contains(&name.as_str()));
-        let required =
-            if self.kind.resource.kind == "RateLimitPolicy" { json!({ "limits": [] }) } else { json!({}) };
-        self.accepts(merge(selection.clone(), required)).then_some(selection)
+        let required = if self.kind.resource.kind == "RateLimitPolicy" {
+            json!({ "limits": [] })
+        } else {
+            json!({})
+        };
+        self.accepts(merge(selection.clone(), required))
+            .then_some(selection)
     }
 
     /// An ALLOW rule that cannot be read matches nothing, and a DENY condition that cannot be read is true.
     fn authorization(&self) -> Value {
-        let is_known =
-            |name: &str| SELECTION.contains(&name) || ["action", "provider", "rules"].contains(&name);
-        let unknown: Vec<&Value> =
-            self.spec.iter().filter(|(name, _)| !is_known(name)).map(|(_, value)| value).collect();
+        let is_known = |name: &str| {
+            SELECTION.contains(&name) || ["action", "provider", "rules"].contains(&name)
+        };
+        let unknown: Vec<&Value> = self
+            .spec
+            .iter()
+            .filter(|(name, _)| !is_known(name))
+            .map(|(_, value)| value)
+            .collect();
         let provider = self.spec.get("provider");
         // An unknown field can be the misspelled action, selector or list of rules.
         let action = match self.spec.get("action") {
-            None if provider.is_none() && !unknown.iter().any(|value| value.is_string()) => Some("ALLOW"),
+            None if provider.is_none() && !unknown.iter().any(|value| value.is_string()) => {
+                Some("ALLOW")
+            }
             action => action.and_then(Value::as_str),
         };
         let denied: Vec<Value> = match self.spec.get("rules") {
@@ -98,7 +126,9 @@ impl Policy {
             _ => vec![json!({})],
         };
         match action {
-            Some("ALLOW") if unknown.is_empty() && provider.is_none() && self.selection().is_some() => {
+            Some("ALLOW")
+                if unknown.is_empty() && provider.is_none() && self.selection().is_some() =>
+            {
                 json!({ "rules": self.readable("rules") })
             }
             Some("ALLOW") => json!({}),
@@ -123,10 +153,14 @@ impl Policy {
                 (!fields.is_empty()).then(|| json!({ part: fields }))
             };
             // If one alternative is always true, so is the list.
-            entries(rule.get(list)).map(widen).collect::<Option<_>>().unwrap_or_default()
+            entries(rule.get(list))
+                .map(widen)
+                .collect::<Option<_>>()
+                .unwrap_or_default()
         };
-        let when: Vec<&Value> =
-            entries(rule.get("when")).filter(|entry| is_readable("when", entry)).collect();
+        let when: Vec<&Value> = entries(rule.get("when"))
+            .filter(|entry| is_readable("when", entry))
+            .collect();
         json!({ "from": alternatives("from", "source"), "to": alternatives("to", "operation"), "when": when })
     }
 
@@ -140,13 +174,17 @@ impl Policy {
             }
             let mut fields = rule.as_object().cloned().unwrap_or_default();
             // The name of the field can be misspelled too.
-            if fields.iter().any(|(name, it)| *it == "REQUIRED" || (name == "presence" && *it != "OPTIONAL"))
+            if fields
+                .iter()
+                .any(|(name, it)| *it == "REQUIRED" || (name == "presence" && *it != "OPTIONAL"))
             {
                 fields.insert("presence".to_owned(), "REQUIRED".into());
             }
             fields.retain(|name, value| {
                 name != "jwks"
-                    && self.accepts(json!({ "jwtRules": [merge(unknown_issuer(), json!({ name: value }))] }))
+                    && self.accepts(
+                        json!({ "jwtRules": [merge(unknown_issuer(), json!({ name: value }))] }),
+                    )
             });
             merge(unknown_issuer(), fields.into())
         };

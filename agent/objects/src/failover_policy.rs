@@ -72,11 +72,19 @@ impl Kind for FailoverPolicyResource {
             None if namespace.as_str() == GLOBAL_NAMESPACE => BTreeSet::from([Scope::All]),
             None => BTreeSet::from([Scope::Namespace(namespace)]),
             Some(names) if names.is_empty() => {
-                return Err(invalid("services", "is empty; remove it to cover the whole namespace"));
+                return Err(invalid(
+                    "services",
+                    "is empty; remove it to cover the whole namespace",
+                ));
             }
             Some(names) => {
                 check_count("services", names.len())?;
-                let service = |name| Scope::Service(ServiceId { namespace: namespace.clone(), name });
+                let service = |name| {
+                    Scope::Service(ServiceId {
+                        namespace: namespace.clone(),
+                        name,
+                    })
+                };
                 names.into_iter().map(service).collect()
             }
         };
@@ -91,14 +99,25 @@ impl Kind for FailoverPolicyResource {
             max_share: percent("maxShare", spec.max_share, default.max_share)?,
             min_clusters: match spec.min_clusters {
                 Some(count) if usize::from(count) > MAX_NAMED => {
-                    return Err(invalid("minClusters", format!("{count} is more than {MAX_NAMED}")));
+                    return Err(invalid(
+                        "minClusters",
+                        format!("{count} is more than {MAX_NAMED}"),
+                    ));
                 }
                 count => count.unwrap_or(default.min_clusters),
             },
             allowed_regions: spec.allowed_regions,
             ramp_up: RampUp {
-                hold_ms: millis("return.afterSeconds", ramp_up.after_seconds, default.ramp_up.hold_ms)?,
-                ramp_ms: millis("return.overSeconds", ramp_up.over_seconds, default.ramp_up.ramp_ms)?,
+                hold_ms: millis(
+                    "return.afterSeconds",
+                    ramp_up.after_seconds,
+                    default.ramp_up.hold_ms,
+                )?,
+                ramp_ms: millis(
+                    "return.overSeconds",
+                    ramp_up.over_seconds,
+                    default.ramp_up.ramp_ms,
+                )?,
             },
         };
         Ok(Self { scopes, policy })
@@ -122,7 +141,10 @@ fn order(
         }
         (None, None, Some(weights)) => {
             check_count("weights", weights.len())?;
-            match weights.iter().find(|(_, weight)| !(1..=MAX_WEIGHT).contains(*weight)) {
+            match weights
+                .iter()
+                .find(|(_, weight)| !(1..=MAX_WEIGHT).contains(*weight))
+            {
                 Some((cluster, weight)) => {
                     let message = format!("{cluster} has weight {weight}; use 1 to {MAX_WEIGHT}");
                     Err(invalid("weights", message))
@@ -130,27 +152,41 @@ fn order(
                 None => Ok(Order::Weights(weights)),
             }
         }
-        _ => Err(invalid("order", "set only one of order, clusters and weights")),
+        _ => Err(invalid(
+            "order",
+            "set only one of order, clusters and weights",
+        )),
     }
 }
 
 /// `field` is under `spec`.
 fn invalid(field: &str, message: impl Into<String>) -> Finding {
-    Finding::new(field.split('.').fold(FieldPath::of(&["spec"]), FieldPath::key), message)
+    Finding::new(
+        field
+            .split('.')
+            .fold(FieldPath::of(&["spec"]), FieldPath::key),
+        message,
+    )
 }
 
 fn check_count(field: &str, count: usize) -> Result<(), Finding> {
     match count {
         0 => Err(invalid(field, "is empty")),
         1..=MAX_NAMED => Ok(()),
-        _ => Err(invalid(field, format!("has {count} entries, at most {MAX_NAMED} are allowed"))),
+        _ => Err(invalid(
+            field,
+            format!("has {count} entries, at most {MAX_NAMED} are allowed"),
+        )),
     }
 }
 
 fn percent(field: &str, value: Option<u8>, default: u8) -> Result<u8, Finding> {
     match value.unwrap_or(default) {
         percent @ 1..=100 => Ok(percent),
-        other => Err(invalid(field, format!("{other} is not a percentage from 1 to 100"))),
+        other => Err(invalid(
+            field,
+            format!("{other} is not a percentage from 1 to 100"),
+        )),
     }
 }
 
@@ -158,7 +194,10 @@ fn millis(field: &str, seconds: Option<u64>, default: u64) -> Result<u64, Findin
     match seconds {
         None => Ok(default),
         Some(seconds) if seconds <= MAX_SECONDS => Ok(seconds * 1_000),
-        Some(seconds) => Err(invalid(field, format!("{seconds} is more than {MAX_SECONDS}"))),
+        Some(seconds) => Err(invalid(
+            field,
+            format!("{seconds} is more than {MAX_SECONDS}"),
+        )),
     }
 }
 
@@ -179,10 +218,21 @@ mod tests {
         for (namespace, spec, scopes) in [
             ("shop", json!({}), vec!["shop/*"]),
             ("isthmus-system", json!({}), vec!["*"]),
-            ("shop", json!({"services": ["cart", "catalog"]}), vec!["shop/cart", "shop/catalog"]),
+            (
+                "shop",
+                json!({"services": ["cart", "catalog"]}),
+                vec!["shop/cart", "shop/catalog"],
+            ),
         ] {
             let found = read(namespace, spec).unwrap();
-            assert_eq!(found.scopes.iter().map(ToString::to_string).collect::<Vec<_>>(), scopes);
+            assert_eq!(
+                found
+                    .scopes
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect::<Vec<_>>(),
+                scopes
+            );
             assert_eq!(found.policy, FailoverPolicy::default());
         }
     }
@@ -194,8 +244,17 @@ mod tests {
             "allowedRegions": ["eu"], "return": {"afterSeconds": 5},
         });
         let policy = read("shop", spec).unwrap().policy;
-        assert_eq!((policy.threshold, policy.max_share, policy.min_clusters), (50, 80, 2));
-        assert_eq!(policy.ramp_up, RampUp { hold_ms: 5_000, ramp_ms: 30_000 });
+        assert_eq!(
+            (policy.threshold, policy.max_share, policy.min_clusters),
+            (50, 80, 2)
+        );
+        assert_eq!(
+            policy.ramp_up,
+            RampUp {
+                hold_ms: 5_000,
+                ramp_ms: 30_000
+            }
+        );
         assert!(matches!(policy.order, Order::Weights(weights) if weights.len() == 2));
         let nearest = read("shop", json!({"order": "Latency"})).unwrap();
         assert_eq!(nearest.policy.order, Order::Latency);
@@ -209,15 +268,37 @@ mod tests {
                 "spec.order: set only one of order, clusters and weights",
             ),
             (json!({"clusters": []}), "spec.clusters: is empty"),
-            (json!({"clusters": ["a", "a"]}), "spec.clusters: lists a cluster twice"),
-            (json!({"weights": {"a": 0}}), "spec.weights: a has weight 0; use 1 to 1000000"),
-            (json!({"minClusters": 65}), "spec.minClusters: 65 is more than 64"),
-            (json!({"threshold": 0}), "spec.threshold: 0 is not a percentage from 1 to 100"),
-            (json!({"return": {"overSeconds": 9999}}), "spec.return.overSeconds: 9999 is more than 3600"),
-            (json!({"services": []}), "spec.services: is empty; remove it to cover the whole namespace"),
+            (
+                json!({"clusters": ["a", "a"]}),
+                "spec.clusters: lists a cluster twice",
+            ),
+            (
+                json!({"weights": {"a": 0}}),
+                "spec.weights: a has weight 0; use 1 to 1000000",
+            ),
+            (
+                json!({"minClusters": 65}),
+                "spec.minClusters: 65 is more than 64",
+            ),
+            (
+                json!({"threshold": 0}),
+                "spec.threshold: 0 is not a percentage from 1 to 100",
+            ),
+            (
+                json!({"return": {"overSeconds": 9999}}),
+                "spec.return.overSeconds: 9999 is more than 3600",
+            ),
+            (
+                json!({"services": []}),
+                "spec.services: is empty; remove it to cover the whole namespace",
+            ),
         ] {
             assert_eq!(read("shop", spec), Err(expected.to_owned()));
         }
-        assert!(read("shop", json!({"treshold": 50})).unwrap_err().contains("unknown field"));
+        assert!(
+            read("shop", json!({"treshold": 50}))
+                .unwrap_err()
+                .contains("unknown field")
+        );
     }
 }

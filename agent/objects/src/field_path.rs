@@ -20,7 +20,11 @@ pub enum Step {
 impl FieldPath {
     /// A path of keys.
     pub fn of(keys: &[&str]) -> Self {
-        Self(keys.iter().map(|key| Step::Key((*key).to_owned())).collect())
+        Self(
+            keys.iter()
+                .map(|key| Step::Key((*key).to_owned()))
+                .collect(),
+        )
     }
 
     /// Appends a key.
@@ -69,7 +73,9 @@ impl fmt::Display for FieldPath {
                 Step::Index(index) => write!(f, "[{index}]")?,
                 Step::Key(key) => {
                     let key: String = key.chars().take(64).collect();
-                    let plain = key.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-');
+                    let plain = key
+                        .chars()
+                        .all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-');
                     match (plain, position) {
                         (true, 0) => f.write_str(&key)?,
                         (true, _) => write!(f, ".{key}")?,

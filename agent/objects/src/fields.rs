@@ -81,14 +81,26 @@ fn report(object: &Value, minimum: Status) -> Vec<FieldFinding> {
 ///
 /// # Errors
 /// With the first field that is not supported.
-pub(crate) fn supported_part(resource: &Resource, object: &Value) -> Result<Option<Value>, Finding> {
+pub(crate) fn supported_part(
+    resource: &Resource,
+    object: &Value,
+) -> Result<Option<Value>, Finding> {
     let matches = Search::run(resource.kind, object, Status::Ignored);
-    if let Some(found) =
-        matches.iter().find(|found| found.has_effect && found.row.status == Status::Unsupported)
+    if let Some(found) = matches
+        .iter()
+        .find(|found| found.has_effect && found.row.status == Status::Unsupported)
     {
         // Istio accepts far more patches, so no finding of an EnvoyFilter is an error.
-        let verdict = if resource.kind == "EnvoyFilter" { Verdict::Unsupported } else { Verdict::Invalid };
-        return Err(Finding { field: found.field.clone(), message: found.row.message(), verdict });
+        let verdict = if resource.kind == "EnvoyFilter" {
+            Verdict::Unsupported
+        } else {
+            Verdict::Invalid
+        };
+        return Err(Finding {
+            field: found.field.clone(),
+            message: found.row.message(),
+            verdict,
+        });
     }
     if matches.is_empty() {
         return Ok(None);
@@ -102,7 +114,10 @@ pub(crate) fn supported_part(resource: &Resource, object: &Value) -> Result<Opti
 
 /// What to use instead of a kind that is not supported.
 pub(crate) fn instead_of(kind: &str) -> &'static str {
-    KINDS.get(kind).and_then(|spec| spec.rows.first()).map_or("", |row| row.text)
+    KINDS
+        .get(kind)
+        .and_then(|spec| spec.rows.first())
+        .map_or("", |row| row.text)
 }
 
 fn remove(value: &mut Value, path: &[Step]) -> Option<Value> {
@@ -134,8 +149,15 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     fn run(kind: &str, object: &'a Value, minimum: Status) -> Vec<Match> {
-        let (Some(table), Some(spec)) = (KINDS.get(kind), object.get("spec")) else { return Vec::new() };
-        let mut search = Self { resource: object, spec, minimum, matches: Vec::new() };
+        let (Some(table), Some(spec)) = (KINDS.get(kind), object.get("spec")) else {
+            return Vec::new();
+        };
+        let mut search = Self {
+            resource: object,
+            spec,
+            minimum,
+            matches: Vec::new(),
+        };
         search.visit(table, spec, &FieldPath::of(&["spec"]));
         search.matches
     }
@@ -143,14 +165,29 @@ impl<'a> Search<'a> {
     fn visit(&mut self, table: &'static Field, parent: &Value, path: &FieldPath) {
         let minimum = self.minimum;
         for (key, value) in parent.as_object().into_iter().flatten() {
-            let known = table.fields.get_key_value(key.as_str()).or_else(|| table.fields.get_key_value("*"));
-            let Some((&name, field)) = known.filter(|(_, field)| field.worst >= minimum) else { continue };
+            let known = table
+                .fields
+                .get_key_value(key.as_str())
+                .or_else(|| table.fields.get_key_value("*"));
+            let Some((&name, field)) = known.filter(|(_, field)| field.worst >= minimum) else {
+                continue;
+            };
             let path = path.clone().key(key);
-            let scope = Scope { resource: self.resource, spec: self.spec, parent, value };
+            let scope = Scope {
+                resource: self.resource,
+                spec: self.spec,
+                parent,
+                value,
+            };
             for row in field.rows.iter().filter(|row| row.status >= minimum) {
                 let has_effect = row.condition.holds(scope);
                 if has_effect || field.is_always_removed() {
-                    self.matches.push(Match { field: path.clone(), name, row, has_effect });
+                    self.matches.push(Match {
+                        field: path.clone(),
+                        name,
+                        row,
+                        has_effect,
+                    });
                 }
             }
             match value {

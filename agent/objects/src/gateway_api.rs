@@ -115,23 +115,52 @@ trait Rule: DeserializeOwned {
 }
 
 fn decode<R: Rule>(document: &Document<'_>) -> Result<HttpRoute, Finding> {
-    document.only_fields(&["spec"], &["hostnames", "parentRefs", "rules", "useDefaultGateways"])?;
+    document.only_fields(
+        &["spec"],
+        &["hostnames", "parentRefs", "rules", "useDefaultGateways"],
+    )?;
     let namespace = document.namespace()?;
     // Parents come first, because routes of other parents can have rules that only these understand.
     let Parents { parent_refs } = document.spec()?;
     let (parents, clients) = parents::services(&parent_refs.0, &namespace)?;
-    let service_entries: Vec<_> =
-        parent_refs.0.iter().filter(|parent| parent.is_service_entry()).cloned().collect();
-    let gateways: Vec<_> = parent_refs.0.into_iter().filter(ParentRef::is_gateway).collect();
+    let service_entries: Vec<_> = parent_refs
+        .0
+        .iter()
+        .filter(|parent| parent.is_service_entry())
+        .cloned()
+        .collect();
+    let gateways: Vec<_> = parent_refs
+        .0
+        .into_iter()
+        .filter(ParentRef::is_gateway)
+        .collect();
     if parents.is_empty() && gateways.is_empty() && service_entries.is_empty() {
         let message = "has no Gateway, ListenerSet, Service, ServiceImport or ServiceEntry";
-        return Err(Finding::unused(FieldPath::of(&["spec", "parentRefs"]), message));
+        return Err(Finding::unused(
+            FieldPath::of(&["spec", "parentRefs"]),
+            message,
+        ));
     }
-    let verdict = if parents.is_empty() { Verdict::Unsupported } else { Verdict::Invalid };
-    let (hostnames, rules, created) =
-        decode_rules::<R>(document, &namespace).map_err(|finding| Finding { verdict, ..finding })?;
-    let routes = HttpRoutes { parents, clients, rules, order: Order::MostSpecific, created };
-    Ok(HttpRoute { routes, gateways, service_entries, hostnames })
+    let verdict = if parents.is_empty() {
+        Verdict::Unsupported
+    } else {
+        Verdict::Invalid
+    };
+    let (hostnames, rules, created) = decode_rules::<R>(document, &namespace)
+        .map_err(|finding| Finding { verdict, ..finding })?;
+    let routes = HttpRoutes {
+        parents,
+        clients,
+        rules,
+        order: Order::MostSpecific,
+        created,
+    };
+    Ok(HttpRoute {
+        routes,
+        gateways,
+        service_entries,
+        hostnames,
+    })
 }
 
 /// The hostnames, the rules, and when the route was created.
@@ -141,19 +170,39 @@ fn decode_rules<R: Rule>(
 ) -> Result<(Vec<Hostname>, Vec<HttpRule>, String), Finding> {
     let Manifest::<R> { metadata, spec } = document.parse()?;
     let field = FieldPath::of(&["spec", "rules"]);
-    let rules = if spec.rules.0.is_empty() { R::defaults() } else { spec.rules.0 };
-    let translate = |(index, rule): (usize, R)| {
-        rule.translate(namespace).map_err(|message| Finding::new(field.clone().index(index), message))
+    let rules = if spec.rules.0.is_empty() {
+        R::defaults()
+    } else {
+        spec.rules.0
     };
-    let rules = rules.into_iter().enumerate().map(translate).collect::<Result<Vec<_>, _>>()?;
+    let translate = |(index, rule): (usize, R)| {
+        rule.translate(namespace)
+            .map_err(|message| Finding::new(field.clone().index(index), message))
+    };
+    let rules = rules
+        .into_iter()
+        .enumerate()
+        .map(translate)
+        .collect::<Result<Vec<_>, _>>()?;
     let matches: usize = rules.iter().map(|rule| rule.matches.len()).sum();
     if matches > MAX_MATCHES {
-        return Err(Finding::new(field, format!("has {matches} matches, at most {MAX_MATCHES} are allowed")));
+        return Err(Finding::new(
+            field,
+            format!("has {matches} matches, at most {MAX_MATCHES} are allowed"),
+        ));
     }
-    Ok((spec.hostnames.0, rules, metadata.creation_timestamp.unwrap_or_default()))
+    Ok((
+        spec.hostnames.0,
+        rules,
+        metadata.creation_timestamp.unwrap_or_default(),
+    ))
 }
 
-const fn resource(kind: &'static str, plural: &'static str, versions: &'static [&'static str]) -> Resource {
+const fn resource(
+    kind: &'static str,
+    plural: &'static str,
+    versions: &'static [&'static str],
+) -> Resource {
     Resource::namespaced(GROUP, versions, kind, plural)
 }
 
@@ -169,8 +218,17 @@ impl Kind for GrpcRoute {
     const RESOURCE: Resource = resource("GRPCRoute", "GRPCRoutes", &["v1"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        let HttpRoute { routes, gateways, service_entries, hostnames } =
-            decode::<rules::GrpcRouteRule>(document)?;
-        Ok(Self { routes, gateways, service_entries, hostnames })
+        let HttpRoute {
+            routes,
+            gateways,
+            service_entries,
+            hostnames,
+        } = decode::<rules::GrpcRouteRule>(document)?;
+        Ok(Self {
+            routes,
+            gateways,
+            service_entries,
+            hostnames,
+        })
     }
 }

@@ -81,12 +81,19 @@ struct Metadata {
 }
 
 /// In YAML, a key without entries has the value null.
-fn null_as_empty<'de, D: serde::Deserializer<'de>>(map: D) -> Result<BTreeMap<String, String>, D::Error> {
+fn null_as_empty<'de, D: serde::Deserializer<'de>>(
+    map: D,
+) -> Result<BTreeMap<String, String>, D::Error> {
     Option::deserialize(map).map(Option::unwrap_or_default)
 }
 
 const fn resource(kind: &'static str, plural: &'static str) -> Resource {
-    Resource::namespaced("networking.istio.io", &["v1", "v1beta1", "v1alpha3"], kind, plural)
+    Resource::namespaced(
+        "networking.istio.io",
+        &["v1", "v1beta1", "v1alpha3"],
+        kind,
+        plural,
+    )
 }
 
 pub(crate) const fn security_resource(kind: &'static str, plural: &'static str) -> Resource {

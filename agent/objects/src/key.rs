@@ -23,13 +23,19 @@ pub type Table<K> = BTreeMap<ObjectKey, Arc<K>>;
 impl ObjectKey {
     /// The service of the same namespace and name; `None` if no Service can have them.
     pub fn service_id(&self) -> Option<ServiceId> {
-        Some(ServiceId { namespace: self.namespace.parse().ok()?, name: self.name.parse().ok()? })
+        Some(ServiceId {
+            namespace: self.namespace.parse().ok()?,
+            name: self.name.parse().ok()?,
+        })
     }
 }
 
 impl From<&ServiceId> for ObjectKey {
     fn from(id: &ServiceId) -> Self {
-        Self { namespace: id.namespace.as_str().into(), name: id.name.as_str().into() }
+        Self {
+            namespace: id.namespace.as_str().into(),
+            name: id.name.as_str().into(),
+        }
     }
 }
 
@@ -45,7 +51,10 @@ impl fmt::Display for ObjectKey {
 impl From<String> for ObjectKey {
     fn from(text: String) -> Self {
         let (namespace, name) = text.split_once('/').unwrap_or(("", &text));
-        Self { namespace: namespace.into(), name: name.into() }
+        Self {
+            namespace: namespace.into(),
+            name: name.into(),
+        }
     }
 }
 

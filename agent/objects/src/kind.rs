@@ -79,6 +79,9 @@ pub struct AnyKind {
 impl AnyKind {
     /// Forgets the type of a kind.
     pub const fn of<K: Kind + Stored>() -> Self {
-        Self { resource: K::RESOURCE, decode: |document| Ok(Arc::new(decode::<K>(document)?)) }
+        Self {
+            resource: K::RESOURCE,
+            decode: |document| Ok(Arc::new(decode::<K>(document)?)),
+        }
     }
 }

@@ -35,15 +35,23 @@ enum Operator {
 impl LabelSelector {
     /// Whether an object with these labels fulfils all conditions.
     pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
-        self.match_labels.iter().all(|(key, value)| labels.get(key) == Some(value))
-            && self.match_expressions.iter().all(|expression| expression.matches(labels))
+        self.match_labels
+            .iter()
+            .all(|(key, value)| labels.get(key) == Some(value))
+            && self
+                .match_expressions
+                .iter()
+                .all(|expression| expression.matches(labels))
     }
 
     /// Whether an object with these labels, and any others, can fulfil all conditions.
     pub fn may_match(&self, known: &BTreeMap<String, String>) -> bool {
-        let is_possible =
-            |expression: &Expression| !known.contains_key(&expression.key) || expression.matches(known);
-        self.match_labels.iter().all(|(key, value)| known.get(key).is_none_or(|own| own == value))
+        let is_possible = |expression: &Expression| {
+            !known.contains_key(&expression.key) || expression.matches(known)
+        };
+        self.match_labels
+            .iter()
+            .all(|(key, value)| known.get(key).is_none_or(|own| own == value))
             && self.match_expressions.iter().all(is_possible)
     }
 }
@@ -76,7 +84,10 @@ mod tests {
         for (selector, expected) in [
             (json!({}), true),
             (json!({ "matchLabels": { "env": "test" } }), true),
-            (json!({ "matchLabels": { "env": "test", "team": "a" } }), false),
+            (
+                json!({ "matchLabels": { "env": "test", "team": "a" } }),
+                false,
+            ),
             (expression("env", "In", &["test", "dev"]), true),
             (expression("team", "In", &["a"]), false),
             (expression("env", "NotIn", &["test"]), false),

@@ -88,12 +88,13 @@ pub use failover_policy::{FailoverPolicyResource, GLOBAL_NAMESPACE};
 pub use field_path::{FieldPath, Step};
 pub use gateway_api::{
     BackendTlsPolicy, GATEWAY_CONTROLLER, Gateway, GatewayClass, GrpcRoute, HttpRoute, ListenerSet,
-    ParentRef, ROUTE_CONTROLLER, ReferenceGrant, RouteObject, StreamRoute, TcpRoute, TlsRoute, UdpRoute,
-    backend_tls_policy, gateway, listener,
+    ParentRef, ROUTE_CONTROLLER, ReferenceGrant, RouteObject, StreamRoute, TcpRoute, TlsRoute,
+    UdpRoute, backend_tls_policy, gateway, listener,
 };
 pub use istio::{
-    Delegation, ForGateways, IstioGateway, ProxyConfig, Server, ServerHost, ServerKind, ServerTls, TlsRule,
-    TrafficExtension, VirtualService, WasmPlugin, WorkloadGroup, check_headers, is_key_set, parse_duration,
+    Delegation, ForGateways, IstioGateway, ProxyConfig, Server, ServerHost, ServerKind, ServerTls,
+    TlsRule, TrafficExtension, VirtualService, WasmPlugin, WorkloadGroup, check_headers,
+    is_key_set, parse_duration,
 };
 pub use key::{ObjectKey, Table};
 pub use kind::{AnyKind, AnyObject, Kind, Stored, decode};

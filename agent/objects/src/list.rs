@@ -42,7 +42,9 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for ListVisitor<T,
         let mut list = Vec::new();
         while let Some(entry) = entries.next_element()? {
             if list.len() == MAX {
-                return Err(A::Error::custom(format_args!("has more than {MAX} entries")));
+                return Err(A::Error::custom(format_args!(
+                    "has more than {MAX} entries"
+                )));
             }
             list.push(entry);
         }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use agent_policy::envoy_filter::EnvoyFilter;
 use agent_policy::telemetry::Telemetry;
 use agent_policy::{
-    AuthorizationPolicy, DestinationRule, RateLimitPolicy, RequestAuthentication, ServiceEntry, Sidecar,
-    WorkloadEntry,
+    AuthorizationPolicy, DestinationRule, RateLimitPolicy, RequestAuthentication, ServiceEntry,
+    Sidecar, WorkloadEntry,
 };
 use federation_model::{Namespace, ServiceId};
 use k8s_openapi::api::core::v1::{Endpoints, Service};
@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::serialize::{pairs, slices};
 use crate::{
-    AnyKind, BackendTlsPolicy, DerivedService, FailoverPolicyResource, Gateway, GatewayClass, GrpcRoute,
-    HttpRoute, IstioGateway, ListenerSet, NetworkPolicy, ObjectKey, PeerAuthentication, ProxyConfig,
-    ReferenceGrant, ServiceExport, Slices, Stored, Table, TcpRoute, TlsRoute, TrafficExtension, UdpRoute,
-    VirtualService, WasmPlugin, WorkloadGroup,
+    AnyKind, BackendTlsPolicy, DerivedService, FailoverPolicyResource, Gateway, GatewayClass,
+    GrpcRoute, HttpRoute, IstioGateway, ListenerSet, NetworkPolicy, ObjectKey, PeerAuthentication,
+    ProxyConfig, ReferenceGrant, ServiceExport, Slices, Stored, Table, TcpRoute, TlsRoute,
+    TrafficExtension, UdpRoute, VirtualService, WasmPlugin, WorkloadGroup,
 };
 
 /// Declares [`LocalObjects`], [`KINDS`] and [`TABLE_KINDS`] from the list of kinds at the end of this file.

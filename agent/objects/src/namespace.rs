@@ -7,8 +7,10 @@ use federation_model::Namespace;
 use crate::{Document, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored};
 
 impl Kind for Namespace {
-    const RESOURCE: Resource =
-        Resource { namespaced: false, ..Resource::namespaced("", &["v1"], "Namespace", "Namespaces") };
+    const RESOURCE: Resource = Resource {
+        namespaced: false,
+        ..Resource::namespaced("", &["v1"], "Namespace", "Namespaces")
+    };
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         document.name()

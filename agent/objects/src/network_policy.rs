@@ -19,13 +19,20 @@ impl NetworkPolicy {
     pub fn may_isolate(&self, service_selector: &BTreeMap<String, String>) -> bool {
         let types = self.policy_types.as_deref().unwrap_or_default();
         (types.is_empty() || types.iter().any(|kind| kind == "Ingress"))
-            && self.pod_selector.as_ref().is_none_or(|pods| pods.may_match(service_selector))
+            && self
+                .pod_selector
+                .as_ref()
+                .is_none_or(|pods| pods.may_match(service_selector))
     }
 }
 
 impl Kind for NetworkPolicy {
-    const RESOURCE: Resource =
-        Resource::namespaced("networking.k8s.io", &["v1"], "NetworkPolicy", "NetworkPolicies");
+    const RESOURCE: Resource = Resource::namespaced(
+        "networking.k8s.io",
+        &["v1"],
+        "NetworkPolicy",
+        "NetworkPolicies",
+    );
 
     /// A policy that cannot be read counts as one for all pods.
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
@@ -48,16 +55,26 @@ mod tests {
         for (spec, expected) in [
             (json!({}), true),
             (json!({"podSelector": null, "ingress": [{}]}), true),
-            (json!({"podSelector": {"matchLabels": {"app": "web"}}, "policyTypes": ["Ingress"]}), true),
-            (json!({"podSelector": {"matchLabels": {"role": "db"}}}), true),
-            (json!({"podSelector": {"matchLabels": {"app": "db"}}}), false),
+            (
+                json!({"podSelector": {"matchLabels": {"app": "web"}}, "policyTypes": ["Ingress"]}),
+                true,
+            ),
+            (
+                json!({"podSelector": {"matchLabels": {"role": "db"}}}),
+                true,
+            ),
+            (
+                json!({"podSelector": {"matchLabels": {"app": "db"}}}),
+                false,
+            ),
             (json!({"podSelector": {}, "policyTypes": ["Egress"]}), false),
             (expression("app", "NotIn"), false),
             (expression("tier", "In"), true),
             (expression("app", "Unknown"), true),
         ] {
             let object = json!({"metadata": {"namespace": "demo", "name": "a"}, "spec": spec});
-            let policy: NetworkPolicy = crate::decode(&Document::from_value(&object).unwrap()).unwrap();
+            let policy: NetworkPolicy =
+                crate::decode(&Document::from_value(&object).unwrap()).unwrap();
             assert_eq!(policy.may_isolate(&selector), expected, "{spec}");
         }
     }

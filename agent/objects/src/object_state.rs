@@ -36,7 +36,16 @@ struct Metadata {
 impl ObjectState {
     pub(crate) fn read(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest { metadata, status } = document.parse()?;
-        let Metadata { creation_timestamp, generation, uid } = metadata;
-        Ok(Self { created: creation_timestamp.unwrap_or_default(), generation, uid, status })
+        let Metadata {
+            creation_timestamp,
+            generation,
+            uid,
+        } = metadata;
+        Ok(Self {
+            created: creation_timestamp.unwrap_or_default(),
+            generation,
+            uid,
+            status,
+        })
     }
 }

@@ -90,15 +90,30 @@ impl Kind for PeerAuthentication {
         let selector = spec.selector.unwrap_or_default().match_labels;
         let field = FieldPath::of(&["spec", "portLevelMtls"]);
         if selector.is_empty() && !spec.port_level_mtls.is_empty() {
-            return Err(Finding::new(field, "requires a selector, because ports belong to workloads"));
+            return Err(Finding::new(
+                field,
+                "requires a selector, because ports belong to workloads",
+            ));
         }
         let port = |(port, mtls): (String, Mtls)| match port.parse() {
             Ok(number) if number != 0 => Ok((number, mtls.into())),
-            _ => Err(Finding::new(field.clone().key(&port), "is not a port from 1 to 65535")),
+            _ => Err(Finding::new(
+                field.clone().key(&port),
+                "is not a port from 1 to 65535",
+            )),
         };
-        let ports = spec.port_level_mtls.into_iter().map(port).collect::<Result<_, _>>()?;
+        let ports = spec
+            .port_level_mtls
+            .into_iter()
+            .map(port)
+            .collect::<Result<_, _>>()?;
         let created = metadata.creation_timestamp.unwrap_or_default();
-        Ok(Self { selector, mode: spec.mtls.and_then(Into::into), ports, created })
+        Ok(Self {
+            selector,
+            mode: spec.mtls.and_then(Into::into),
+            ports,
+            created,
+        })
     }
 }
 
@@ -125,7 +140,10 @@ mod tests {
         });
         let policy = decode(&spec).unwrap();
         assert_eq!(policy.mode, Some(PeerMode::Strict));
-        assert_eq!(policy.ports, [(8080, Some(PeerMode::Disable)), (9090, None)].into());
+        assert_eq!(
+            policy.ports,
+            [(8080, Some(PeerMode::Disable)), (9090, None)].into()
+        );
         let inherited = decode(&json!({ "mtls": {} })).unwrap();
         assert_eq!((inherited.mode, inherited.selector.len()), (None, 0));
     }
@@ -138,7 +156,10 @@ mod tests {
                 "expected one of `UNSET`, `DISABLE`, `PERMISSIVE`, `STRICT`",
             ),
             (json!({ "mtsl": { "mode": "STRICT" } }), "mtsl"),
-            (json!({ "portLevelMtls": { "80": { "mode": "STRICT" } } }), "requires a selector"),
+            (
+                json!({ "portLevelMtls": { "80": { "mode": "STRICT" } } }),
+                "requires a selector",
+            ),
             (
                 json!({ "selector": { "matchLabels": { "a": "b" } }, "portLevelMtls": { "http": {} } }),
                 "is not a port",

@@ -50,16 +50,29 @@ enum OnFailure {
 }
 
 impl Kind for RateLimitPolicy {
-    const RESOURCE: Resource =
-        Resource::namespaced("isthmus.dev", &["v1alpha1"], "RateLimitPolicy", "RateLimitPolicies");
+    const RESOURCE: Resource = Resource::namespaced(
+        "isthmus.dev",
+        &["v1alpha1"],
+        "RateLimitPolicy",
+        "RateLimitPolicies",
+    );
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        let Spec { selector, target_refs, limits } = document.spec()?;
+        let Spec {
+            selector,
+            target_refs,
+            limits,
+        } = document.spec()?;
         let limit = |(index, limit): (usize, Limit)| {
             let seconds = limit.seconds.map_or(1, NonZeroU32::get);
             if seconds > MAX_SECONDS {
-                let field = FieldPath::of(&["spec", "limits"]).index(index).key("seconds");
-                return Err(Finding::new(field, format!("is more than {MAX_SECONDS}, which is a day")));
+                let field = FieldPath::of(&["spec", "limits"])
+                    .index(index)
+                    .key("seconds");
+                return Err(Finding::new(
+                    field,
+                    format!("is more than {MAX_SECONDS}, which is a day"),
+                ));
             }
             Ok(RequestLimit {
                 requests: limit.requests,
@@ -71,7 +84,15 @@ impl Kind for RateLimitPolicy {
                 paths: limit.paths.into_iter().map(|path| path.0).collect(),
             })
         };
-        let limits = limits.0.into_iter().enumerate().map(limit).collect::<Result<_, _>>()?;
-        Ok(Self { selection: selection(selector, None, target_refs)?, limits })
+        let limits = limits
+            .0
+            .into_iter()
+            .enumerate()
+            .map(limit)
+            .collect::<Result<_, _>>()?;
+        Ok(Self {
+            selection: selection(selector, None, target_refs)?,
+            limits,
+        })
     }
 }

@@ -28,7 +28,14 @@ impl Resource {
         kind: &'static str,
         plural: &'static str,
     ) -> Self {
-        Self { kind, plural, group, versions, namespaced: true, without_crd: None }
+        Self {
+            kind,
+            plural,
+            group,
+            versions,
+            namespaced: true,
+            without_crd: None,
+        }
     }
 
     /// The resource in URLs and roles: `endpointslices`.
@@ -47,12 +54,16 @@ impl Resource {
 
     /// The value of metric labels: `endpoint_slices`, `http_routes`.
     pub fn label(&self) -> String {
-        let mut label = if self.title() == self.kind { String::new() } else { "istio_".to_owned() };
+        let mut label = if self.title() == self.kind {
+            String::new()
+        } else {
+            "istio_".to_owned()
+        };
         let mut chars = self.plural.chars().peekable();
         let mut after_lowercase = false;
         while let Some(c) = chars.next() {
-            let word_begins =
-                c.is_uppercase() && (after_lowercase || chars.peek().is_some_and(|c| c.is_lowercase()));
+            let word_begins = c.is_uppercase()
+                && (after_lowercase || chars.peek().is_some_and(|c| c.is_lowercase()));
             if word_begins && !label.is_empty() && !label.ends_with('_') {
                 label.push('_');
             }
@@ -83,7 +94,11 @@ impl Resource {
 
     /// `apiVersion` in manifests.
     pub fn api_version(&self, version: &str) -> String {
-        if self.group.is_empty() { version.to_owned() } else { format!("{}/{version}", self.group) }
+        if self.group.is_empty() {
+            version.to_owned()
+        } else {
+            format!("{}/{version}", self.group)
+        }
     }
 
     /// Whether it belongs to Istio's APIs.
@@ -116,10 +131,16 @@ mod tests {
                 namespaced: true,
                 without_crd: None,
             };
-            assert_eq!((resource.name().as_str(), resource.label().as_str()), (name, label));
+            assert_eq!(
+                (resource.name().as_str(), resource.label().as_str()),
+                (name, label)
+            );
             assert_eq!(resource.path("v1"), format!("/apis/example.com/v1/{name}"));
             let object = resource.object_path("v1", &ObjectKey::from("demo/a".to_owned()));
-            assert_eq!(object, format!("/apis/example.com/v1/namespaces/demo/{name}/a"));
+            assert_eq!(
+                object,
+                format!("/apis/example.com/v1/namespaces/demo/{name}/a")
+            );
         }
     }
 }

@@ -37,7 +37,9 @@ pub(crate) mod slices {
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(
-            slices.iter().flat_map(|(id, slices)| slices.iter().map(move |(name, slice)| (id, name, slice))),
+            slices
+                .iter()
+                .flat_map(|(id, slices)| slices.iter().map(move |(name, slice)| (id, name, slice))),
         )
     }
 

@@ -8,7 +8,9 @@ use k8s_openapi::api::core::v1::Service;
 use serde::{Deserialize, Serialize};
 
 use crate::local_objects::put;
-use crate::{Document, FieldPath, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored, checks};
+use crate::{
+    Document, FieldPath, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored, checks,
+};
 
 /// A Service that the agent has written for an import.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,10 +29,19 @@ impl Kind for Service {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let service: Self = document.parse_fast()?;
         document.service_id()?;
-        let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
+        let ports = service
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.ports.as_deref())
+            .unwrap_or_default();
         for (index, port) in ports.iter().enumerate() {
             let path = FieldPath::of(&["spec", "ports"]).index(index);
-            checks::port(path, Some(port.port), port.protocol.as_deref(), port.name.as_deref())?;
+            checks::port(
+                path,
+                Some(port.port),
+                port.protocol.as_deref(),
+                port.name.as_deref(),
+            )?;
         }
         Ok(service)
     }
@@ -38,6 +49,7 @@ impl Kind for Service {
 
 impl Stored for Service {
     fn store(self: Arc<Self>, key: &ObjectKey, objects: &mut LocalObjects) -> bool {
-        key.service_id().is_some_and(|id| put(&mut objects.services, id, self))
+        key.service_id()
+            .is_some_and(|id| put(&mut objects.services, id, self))
     }
 }

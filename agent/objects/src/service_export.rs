@@ -67,7 +67,9 @@ impl Kind for ServiceExport {
         let labels = metadata.labels.unwrap_or_default().into_keys();
         Ok(Self {
             annotations,
-            own_labels: labels.filter(|label| label.starts_with(ANNOTATION_PREFIX)).collect(),
+            own_labels: labels
+                .filter(|label| label.starts_with(ANNOTATION_PREFIX))
+                .collect(),
             exported_labels: spec.exported_labels.unwrap_or_default(),
             exported_annotations: spec.exported_annotations.unwrap_or_default(),
         })
@@ -76,7 +78,8 @@ impl Kind for ServiceExport {
 
 impl Stored for ServiceExport {
     fn store(self: Arc<Self>, key: &ObjectKey, objects: &mut LocalObjects) -> bool {
-        key.service_id().is_some_and(|id| put(&mut objects.exports, id, self))
+        key.service_id()
+            .is_some_and(|id| put(&mut objects.exports, id, self))
     }
 }
 
@@ -89,14 +92,22 @@ mod tests {
     fn read(annotations: Value, spec: Value) -> Result<ServiceExport, String> {
         let metadata = json!({"namespace": "demo", "name": "echo", "annotations": annotations});
         let object = json!({"metadata": metadata, "spec": spec});
-        crate::decode(&Document::from_value(&object).unwrap()).map_err(|finding| finding.to_string())
+        crate::decode(&Document::from_value(&object).unwrap())
+            .map_err(|finding| finding.to_string())
     }
 
     #[test]
     fn only_annotations_of_isthmus_are_kept() {
         let applied = "kubectl.kubernetes.io/last-applied-configuration";
-        let export = read(json!({"isthmus.dev/scope": "west", applied: "{}"}), Value::Null).unwrap();
-        assert_eq!(export.annotations.keys().collect::<Vec<_>>(), ["isthmus.dev/scope"]);
+        let export = read(
+            json!({"isthmus.dev/scope": "west", applied: "{}"}),
+            Value::Null,
+        )
+        .unwrap();
+        assert_eq!(
+            export.annotations.keys().collect::<Vec<_>>(),
+            ["isthmus.dev/scope"]
+        );
     }
 
     #[test]
@@ -110,8 +121,14 @@ mod tests {
                 manifest(r#", "annotation": {"isthmus.dev/scope": "west"}"#, ""),
                 "metadata.annotation: is an unknown field; did you mean annotations?",
             ),
-            (manifest("", r#", "annotations": {}"#), "annotations: is an unknown field"),
-            (manifest("", r#", "spec": {"scope": "west"}"#), "spec.scope: is an unknown field"),
+            (
+                manifest("", r#", "annotations": {}"#),
+                "annotations: is an unknown field",
+            ),
+            (
+                manifest("", r#", "spec": {"scope": "west"}"#),
+                "spec.scope: is an unknown field",
+            ),
         ] {
             let value: Value = serde_json::from_str(&text).unwrap();
             let document = Document::from_value(&value).unwrap();
@@ -125,6 +142,9 @@ mod tests {
     #[test]
     fn spec_of_unknown_schema_is_an_error() {
         let error = read(Value::Null, json!({"exportedLabels": ["a"]})).unwrap_err();
-        assert!(error.starts_with("spec.exportedLabels: invalid type: sequence"), "{error}");
+        assert!(
+            error.starts_with("spec.exportedLabels: invalid type: sequence"),
+            "{error}"
+        );
     }
 }

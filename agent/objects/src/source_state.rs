@@ -21,7 +21,11 @@ pub struct SourceState {
 impl SourceState {
     /// Whether the source was read and has no errors. Warnings are allowed.
     pub fn ok(&self) -> bool {
-        self.loaded && self.problems.iter().all(|problem| problem.severity == Severity::Warning)
+        self.loaded
+            && self
+                .problems
+                .iter()
+                .all(|problem| problem.severity == Severity::Warning)
     }
 }
 
@@ -180,9 +184,14 @@ impl Problem {
     }
 
     /// Those of `current` that are not in `last`.
-    pub fn added<'a>(current: &'a [Self], last: &[Self]) -> impl Iterator<Item = &'a Self> + use<'a> {
+    pub fn added<'a>(
+        current: &'a [Self],
+        last: &[Self],
+    ) -> impl Iterator<Item = &'a Self> + use<'a> {
         let known: BTreeSet<String> = last.iter().map(Self::to_string).collect();
-        current.iter().filter(move |problem| !known.contains(&problem.to_string()))
+        current
+            .iter()
+            .filter(move |problem| !known.contains(&problem.to_string()))
     }
 
     /// A problem of an object or a whole kind in an API server.

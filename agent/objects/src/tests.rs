@@ -35,7 +35,10 @@ fn both(object: &Value) -> [Result<Greeting, String>; 2] {
     let file = Document::from_value(object).and_then(|document| decode(&document));
     let text = object.to_string();
     let field = |name: &str| Arc::from(object["metadata"][name].as_str().unwrap_or_default());
-    let key = ObjectKey { namespace: field("namespace"), name: field("name") };
+    let key = ObjectKey {
+        namespace: field("namespace"),
+        name: field("name"),
+    };
     let api_server = decode(&Document::from_json(key, &text));
     [file, api_server].map(|read| read.map_err(|finding| finding.to_string()))
 }
@@ -43,8 +46,12 @@ fn both(object: &Value) -> [Result<Greeting, String>; 2] {
 #[test]
 fn new_kind_is_read_alike_from_files_and_api_server() {
     let metadata = json!({"namespace": "demo", "name": "hello.world", "managedFields": []});
-    let object = json!({"metadata": metadata, "spec": {"text": "hello", "languages": ["en"], "newer": 1}});
-    let greeting = || Greeting { text: "hello".to_owned(), languages: vec!["en".to_owned()] };
+    let object =
+        json!({"metadata": metadata, "spec": {"text": "hello", "languages": ["en"], "newer": 1}});
+    let greeting = || Greeting {
+        text: "hello".to_owned(),
+        languages: vec!["en".to_owned()],
+    };
     assert_eq!(both(&object), [Ok(greeting()), Ok(greeting())]);
     for (object, message) in [
         (
@@ -52,10 +59,19 @@ fn new_kind_is_read_alike_from_files_and_api_server() {
             "spec.languages[1]: invalid type: integer `5`, expected a string",
         ),
         (json!({"metadata": metadata}), "missing field `spec`"),
-        (json!({"metadata": {"name": "a"}, "spec": {"text": ""}}), "metadata.namespace: is missing"),
-        (json!({"metadata": {"namespace": "demo"}, "spec": {"text": ""}}), "metadata.name: is missing"),
+        (
+            json!({"metadata": {"name": "a"}, "spec": {"text": ""}}),
+            "metadata.namespace: is missing",
+        ),
+        (
+            json!({"metadata": {"namespace": "demo"}, "spec": {"text": ""}}),
+            "metadata.name: is missing",
+        ),
     ] {
-        assert_eq!(both(&object), [Err(message.to_owned()), Err(message.to_owned())]);
+        assert_eq!(
+            both(&object),
+            [Err(message.to_owned()), Err(message.to_owned())]
+        );
     }
 }
 
@@ -115,7 +131,10 @@ fn stored_objects_are_shared_and_survive_a_snapshot() {
             json!({"metadata": {"namespace": "demo", "name": "echo-1", "labels": {SERVICE_NAME_LABEL: "echo"}},
                    "addressType": "IPv4", "endpoints": [{"addresses": ["10.0.0.1"]}]}),
         ),
-        ("ServiceExport", json!({"metadata": {"namespace": "demo", "name": "echo"}})),
+        (
+            "ServiceExport",
+            json!({"metadata": {"namespace": "demo", "name": "echo"}}),
+        ),
         (
             "FailoverPolicy",
             json!({"metadata": {"namespace": "demo", "name": "all"}, "spec": {"threshold": 50}}),
@@ -123,11 +142,20 @@ fn stored_objects_are_shared_and_survive_a_snapshot() {
     ];
     let mut objects = LocalObjects::default();
     for (name, manifest) in &manifests {
-        let kind = KINDS.iter().find(|kind| kind.resource.kind == *name).unwrap();
+        let kind = KINDS
+            .iter()
+            .find(|kind| kind.resource.kind == *name)
+            .unwrap();
         let document = Document::from_value(manifest).unwrap();
         let object = (kind.decode)(&document).unwrap();
-        assert!(Arc::clone(&object).store(document.key(), &mut objects), "{name} is new");
-        assert!(!object.store(document.key(), &mut objects), "{name} is there already");
+        assert!(
+            Arc::clone(&object).store(document.key(), &mut objects),
+            "{name} is new"
+        );
+        assert!(
+            !object.store(document.key(), &mut objects),
+            "{name} is there already"
+        );
     }
     let snapshot = serde_json::to_value(&objects).unwrap();
     // The format of snapshots that exist.
@@ -139,9 +167,14 @@ fn stored_objects_are_shared_and_survive_a_snapshot() {
     );
     assert_eq!(snapshot["exports"][0][0], "demo/echo");
     assert!(snapshot["policies"]["demo/all"].is_object());
-    assert_eq!(serde_json::from_value::<LocalObjects>(snapshot).unwrap(), objects);
-    let policies =
-        TABLE_KINDS.iter().find(|table| table.kind.resource == FailoverPolicyResource::RESOURCE).unwrap();
+    assert_eq!(
+        serde_json::from_value::<LocalObjects>(snapshot).unwrap(),
+        objects
+    );
+    let policies = TABLE_KINDS
+        .iter()
+        .find(|table| table.kind.resource == FailoverPolicyResource::RESOURCE)
+        .unwrap();
     let key = (policies.keys)(&objects).pop_first().unwrap();
     assert_eq!(key.to_string(), "demo/all");
     assert!((policies.remove)(&mut objects, &key) && !(policies.remove)(&mut objects, &key));

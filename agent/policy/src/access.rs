@@ -134,9 +134,13 @@ impl TryFrom<String> for IpRange {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let range = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+        let range = text
+            .parse()
+            .or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
         let start: String = text.chars().take(64).collect();
-        range.map(Self).map_err(|_| format!("{start:?} is not an IP address or a range such as 10.0.0.0/8"))
+        range
+            .map(Self)
+            .map_err(|_| format!("{start:?} is not an IP address or a range such as 10.0.0.0/8"))
     }
 }
 

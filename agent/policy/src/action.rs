@@ -26,19 +26,31 @@ pub enum Action {
 impl Action {
     /// How the request is forwarded, if it is.
     pub fn as_forward(&self) -> Option<&Forward> {
-        if let Self::Forward(forward) = self { Some(forward) } else { None }
+        if let Self::Forward(forward) = self {
+            Some(forward)
+        } else {
+            None
+        }
     }
 
     /// All destinations and mirrors.
     pub fn destinations(&self) -> impl Iterator<Item = &Destination> {
-        self.as_forward().into_iter().flat_map(|Forward { to, mirrors, .. }| {
-            to.iter().filter_map(|to| to.to.as_ref()).chain(mirrors.iter().map(|mirror| &mirror.to))
-        })
+        self.as_forward()
+            .into_iter()
+            .flat_map(|Forward { to, mirrors, .. }| {
+                to.iter()
+                    .filter_map(|to| to.to.as_ref())
+                    .chain(mirrors.iter().map(|mirror| &mirror.to))
+            })
     }
 
     /// The same as [`Self::destinations`], to change them.
     pub fn destinations_mut(&mut self) -> impl Iterator<Item = &mut Destination> {
-        let forward = if let Self::Forward(forward) = self { Some(&mut **forward) } else { None };
+        let forward = if let Self::Forward(forward) = self {
+            Some(&mut **forward)
+        } else {
+            None
+        };
         forward.into_iter().flat_map(|Forward { to, mirrors, .. }| {
             let mirrors = mirrors.iter_mut().map(|mirror| &mut mirror.to);
             to.iter_mut().filter_map(|to| to.to.as_mut()).chain(mirrors)

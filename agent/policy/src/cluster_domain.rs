@@ -18,5 +18,7 @@ pub fn set_cluster_domain(domain: Hostname) {
 
 /// The domain, such as `cluster.local`.
 pub fn cluster_domain() -> &'static str {
-    CONFIGURED.get().map_or(DEFAULT_CLUSTER_DOMAIN, Hostname::as_str)
+    CONFIGURED
+        .get()
+        .map_or(DEFAULT_CLUSTER_DOMAIN, Hostname::as_str)
 }

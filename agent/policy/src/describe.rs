@@ -20,7 +20,10 @@ impl PortRoutes {
         self.0.iter().map(move |route| {
             let is_replaced = || "is replaced by the rules of the client's namespace".to_owned();
             let reason = unmet_condition(route, client, request);
-            (route, reason.or_else(|| (!applies(route)).then(is_replaced)))
+            (
+                route,
+                reason.or_else(|| (!applies(route)).then(is_replaced)),
+            )
         })
     }
 }
@@ -32,13 +35,18 @@ fn unmet_condition(route: &PortRoute, client: Client<'_>, request: &Request) -> 
         return Some(format!("is only for {}", route.clients));
     }
     let mut conditions = condition::split(&route.matching).into_iter();
-    let unmet = conditions.find(|(_, condition)| !condition.selects(client) || !condition.matches(request));
+    let unmet =
+        conditions.find(|(_, condition)| !condition.selects(client) || !condition.matches(request));
     unmet.map(|(description, _)| format!("requires: {description}"))
 }
 
 /// A text from a resource, in quotes if it would be unclear where it ends.
 fn quoted(text: &str) -> String {
-    let is_clear =
-        !text.is_empty() && !text.contains(|c: char| c.is_whitespace() || c.is_control() || c == '"');
-    if is_clear { text.to_owned() } else { format!("{text:?}") }
+    let is_clear = !text.is_empty()
+        && !text.contains(|c: char| c.is_whitespace() || c.is_control() || c == '"');
+    if is_clear {
+        text.to_owned()
+    } else {
+        format!("{text:?}")
+    }
 }

@@ -31,11 +31,21 @@ impl Hostname {
     /// the same id as a Service that resources call `example.com`. `None` for `*`, or if a part is too long.
     pub fn id(&self) -> Option<ServiceId> {
         let Some((name, domain)) = self.as_str().split_once('.') else {
-            return Some(ServiceId { namespace: NO_DOMAIN.parse().ok()?, name: self.as_str().parse().ok()? });
+            return Some(ServiceId {
+                namespace: NO_DOMAIN.parse().ok()?,
+                name: self.as_str().parse().ok()?,
+            });
         };
-        let name = if name == "*" { ANY } else { Some(name).filter(|name| *name != ANY)? };
+        let name = if name == "*" {
+            ANY
+        } else {
+            Some(name).filter(|name| *name != ANY)?
+        };
         let domain = Some(domain).filter(|domain| !domain.contains(DOT))?;
-        Some(ServiceId { namespace: domain.replace('.', DOT).parse().ok()?, name: name.parse().ok()? })
+        Some(ServiceId {
+            namespace: domain.replace('.', DOT).parse().ok()?,
+            name: name.parse().ok()?,
+        })
     }
 }
 
@@ -47,7 +57,11 @@ impl Domain {
             Self::Clusterset => format!("{name}.{namespace}.svc.clusterset.local"),
             Self::External if namespace.as_str() == NO_DOMAIN => name.to_string(),
             Self::External => {
-                let name = if name.as_str() == ANY { "*" } else { name.as_str() };
+                let name = if name.as_str() == ANY {
+                    "*"
+                } else {
+                    name.as_str()
+                };
                 format!("{name}.{}", namespace.as_str().replace(DOT, "."))
             }
         }
@@ -95,11 +109,17 @@ impl ServiceRef {
         }
         let host = Domain::External.host(&self.id);
         let suffix = host.trim_start_matches('*');
-        let includes_services = [cluster_domain(), "clusterset.local"].into_iter().any(|domain| {
-            let services = format!(".svc.{domain}");
-            suffix.ends_with(&services) || services.ends_with(suffix)
-        });
-        if includes_services { Hostname::try_from(host).ok() } else { None }
+        let includes_services = [cluster_domain(), "clusterset.local"]
+            .into_iter()
+            .any(|domain| {
+                let services = format!(".svc.{domain}");
+                suffix.ends_with(&services) || services.ends_with(suffix)
+            });
+        if includes_services {
+            Hostname::try_from(host).ok()
+        } else {
+            None
+        }
     }
 
     /// Its id as the host of a ServiceEntry, which can also have the form of a Service's name.
@@ -128,14 +148,22 @@ mod tests {
 
     #[test]
     fn ids_of_external_hosts_stand_for_their_names() {
-        for name in
-            ["legacy", "example.com", "api.example.com", "*.s3.eu-central-1.amazonaws.com", "a.xn--p1ai"]
-        {
+        for name in [
+            "legacy",
+            "example.com",
+            "api.example.com",
+            "*.s3.eu-central-1.amazonaws.com",
+            "a.xn--p1ai",
+        ] {
             let id = Hostname::try_from(name.to_owned()).unwrap().id().unwrap();
             assert_eq!(Domain::External.host(&id), name);
         }
         for name in ["*", "a.b---c.com", &format!("a.{}.com", "b".repeat(70))] {
-            assert_eq!(Hostname::try_from(name.to_owned()).unwrap().id(), None, "{name}");
+            assert_eq!(
+                Hostname::try_from(name.to_owned()).unwrap().id(),
+                None,
+                "{name}"
+            );
         }
     }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Clients, ConnectionLimits, Hostname, LocalityLb, ProxyProtocolVersion, RetryBudget, Semantics, ServerTls,
-    ServiceRef, Share, TcpTimeouts, TlsMode,
+    Clients, ConnectionLimits, Hostname, LocalityLb, ProxyProtocolVersion, RetryBudget, Semantics,
+    ServerTls, ServiceRef, Share, TcpTimeouts, TlsMode,
 };
 
 /// What one resource says about the use of a service.
@@ -44,20 +44,30 @@ pub enum RuleHost {
 impl DestinationRule {
     /// The policies of the service, of its ports and of its subsets.
     pub fn policies(&self) -> impl Iterator<Item = &TrafficPolicy> {
-        let of_subsets =
-            self.subsets.values().flat_map(|subset| subset.ports.values().chain([&subset.policy]));
+        let of_subsets = self
+            .subsets
+            .values()
+            .flat_map(|subset| subset.ports.values().chain([&subset.policy]));
         self.ports.values().chain([&self.policy]).chain(of_subsets)
     }
 
     /// The names of the Secrets that it uses.
     pub fn credentials(&self) -> impl Iterator<Item = &String> {
-        self.policies().filter_map(|policy| policy.origination()?.credential.as_ref())
+        self.policies()
+            .filter_map(|policy| policy.origination()?.credential.as_ref())
     }
 
     /// The timeouts of all its ports and subsets. With the default semantics, only HTTP connections have a maximum duration.
     pub fn tcp_timeouts(&self, semantics: Semantics) -> TcpTimeouts {
         let timeouts = self.policy.tcp_timeouts;
-        if semantics.is_istio() { timeouts } else { TcpTimeouts { max_duration: None, ..timeouts } }
+        if semantics.is_istio() {
+            timeouts
+        } else {
+            TcpTimeouts {
+                max_duration: None,
+                ..timeouts
+            }
+        }
     }
 
     /// What applies to a port of the service or of one of its subsets. The settings of a port replace the others completely,
@@ -68,12 +78,18 @@ impl DestinationRule {
 
     /// The same as [`Self::policy_of`]. In Istio, a subset replaces the whole load balancer, and its settings for a port replace all that
     /// a port can have.
-    pub fn policy_with(&self, semantics: Semantics, port: u16, subset: Option<&Subset>) -> TrafficPolicy {
+    pub fn policy_with(
+        &self,
+        semantics: Semantics,
+        port: u16,
+        subset: Option<&Subset>,
+    ) -> TrafficPolicy {
         let mut policy = self.ports.get(&port).unwrap_or(&self.policy).clone();
         policy.tcp_timeouts = self.tcp_timeouts(semantics);
         let Some(subset) = subset else { return policy };
         let own = subset.ports.get(&port).unwrap_or(&subset.policy).clone();
-        let has_balancer = own.balancing.is_some() || own.warm_up.is_some() || own.locality.is_some();
+        let has_balancer =
+            own.balancing.is_some() || own.warm_up.is_some() || own.locality.is_some();
         let replaces_all = semantics.is_istio() && subset.ports.contains_key(&port);
         let replaces_balancer = replaces_all || (semantics.is_istio() && has_balancer);
         if replaces_balancer || own.balancing.is_some() {
@@ -121,7 +137,9 @@ impl Subset {
 
     /// The labels that it requires of pods.
     pub fn pod_labels(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.labels.iter().filter(|(name, _)| *name != CLUSTER_LABEL)
+        self.labels
+            .iter()
+            .filter(|(name, _)| *name != CLUSTER_LABEL)
     }
 
     /// Whether it selects endpoints by labels of their pods.
@@ -131,7 +149,8 @@ impl Subset {
 
     /// Whether it selects pods with these labels, in the clusters that it selects.
     pub fn selects(&self, labels: &BTreeMap<String, String>) -> bool {
-        self.pod_labels().all(|(name, value)| labels.get(name) == Some(value))
+        self.pod_labels()
+            .all(|(name, value)| labels.get(name) == Some(value))
     }
 }
 
@@ -187,7 +206,11 @@ pub struct WarmUpCurve {
 impl TrafficPolicy {
     /// The settings for TLS with a server outside of the mesh.
     pub fn origination(&self) -> Option<&ServerTls> {
-        if let Some(TlsMode::Server(tls)) = &self.tls { Some(tls) } else { None }
+        if let Some(TlsMode::Server(tls)) = &self.tls {
+            Some(tls)
+        } else {
+            None
+        }
     }
 
     /// The key for consistent hashing. The load balancer of a DestinationRule overrides session affinity.

@@ -199,20 +199,36 @@ pub struct EnvoyFilters {
 
 impl EnvoyFilters {
     /// The patches for a workload in the order of their application, each with a name such as `shop/headers[0]`.
-    pub fn patches(&self, namespace: &Namespace, workload: PolicyTarget<'_>) -> Vec<(String, Arc<Patch>)> {
-        let in_scope =
-            self.root.with(namespace).filter_map(|namespace| self.resources.get_key_value(namespace));
-        let all = in_scope
-            .flat_map(|(namespace, named)| named.iter().map(move |(name, filter)| (namespace, name, filter)));
-        let mut selected: Vec<_> =
-            all.filter(|(.., filter)| filter.selection.includes(workload) == Some(true)).collect();
+    pub fn patches(
+        &self,
+        namespace: &Namespace,
+        workload: PolicyTarget<'_>,
+    ) -> Vec<(String, Arc<Patch>)> {
+        let in_scope = self
+            .root
+            .with(namespace)
+            .filter_map(|namespace| self.resources.get_key_value(namespace));
+        let all = in_scope.flat_map(|(namespace, named)| {
+            named
+                .iter()
+                .map(move |(name, filter)| (namespace, name, filter))
+        });
+        let mut selected: Vec<_> = all
+            .filter(|(.., filter)| filter.selection.includes(workload) == Some(true))
+            .collect();
         selected.sort_by_key(|(namespace, _, filter)| {
-            (filter.priority, !self.root.contains(namespace), &filter.created)
+            (
+                filter.priority,
+                !self.root.contains(namespace),
+                &filter.created,
+            )
         });
         let named = selected.into_iter().flat_map(|(namespace, name, filter)| {
             let patches = filter.patches.iter().cloned().enumerate();
             patches.map(move |(index, patch)| (format!("{namespace}/{name}[{index}]"), patch))
         });
-        named.filter(|(_, patch)| patch.operation != Operation::OtherVersion).collect()
+        named
+            .filter(|(_, patch)| patch.operation != Operation::OtherVersion)
+            .collect()
     }
 }

@@ -137,5 +137,7 @@ fn forwarded() -> bool {
 
 impl Share {
     /// All requests.
-    pub const ALL: Self = Self { millionths: 1_000_000 };
+    pub const ALL: Self = Self {
+        millionths: 1_000_000,
+    };
 }

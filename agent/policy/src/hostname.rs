@@ -38,15 +38,25 @@ impl Hostname {
 
     /// Itself and all wildcards that include it, the most specific first.
     pub fn covering(&self) -> impl Iterator<Item = Self> + use<'_> {
-        let domains = self.0.match_indices('.').filter_map(|(dot, _)| self.0.get(dot..));
-        let wildcards = domains.map(|domain| format!("*{domain}")).filter(|name| *name != self.0).map(Self);
+        let domains = self
+            .0
+            .match_indices('.')
+            .filter_map(|(dot, _)| self.0.get(dot..));
+        let wildcards = domains
+            .map(|domain| format!("*{domain}"))
+            .filter(|name| *name != self.0)
+            .map(Self);
         let all = (self.0 != "*").then(Self::any);
         std::iter::once(self.clone()).chain(wildcards).chain(all)
     }
 
     /// The names that both include; `None` if there are none.
     pub fn common<'a>(&'a self, other: &'a Self) -> Option<&'a Self> {
-        if self.covers(other) { Some(other) } else { other.covers(self).then_some(self) }
+        if self.covers(other) {
+            Some(other)
+        } else {
+            other.covers(self).then_some(self)
+        }
     }
 }
 
@@ -96,7 +106,11 @@ mod tests {
     #[test]
     fn names_have_a_common_part_if_one_includes_the_other() {
         for (a, b, common) in [
-            ("www.example.com", "WWW.example.com", Some("www.example.com")),
+            (
+                "www.example.com",
+                "WWW.example.com",
+                Some("www.example.com"),
+            ),
             ("*.example.com", "www.example.com", Some("www.example.com")),
             ("*.example.com", "a.b.example.com", Some("a.b.example.com")),
             ("*.example.com", "*.b.example.com", Some("*.b.example.com")),
@@ -122,10 +136,23 @@ mod tests {
 
     #[test]
     fn other_texts_are_rejected() {
-        for text in
-            ["", ".", "a..b", "*a.com", "a.*.com", "-a.com", "a b", "a:80", "ä.com", &"a.".repeat(130)]
-        {
-            assert_eq!(Hostname::try_from(text.to_owned()), Err(InvalidHostname), "{text}");
+        for text in [
+            "",
+            ".",
+            "a..b",
+            "*a.com",
+            "a.*.com",
+            "-a.com",
+            "a b",
+            "a:80",
+            "ä.com",
+            &"a.".repeat(130),
+        ] {
+            assert_eq!(
+                Hostname::try_from(text.to_owned()),
+                Err(InvalidHostname),
+                "{text}"
+            );
         }
     }
 }

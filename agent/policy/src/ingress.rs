@@ -98,9 +98,11 @@ impl TlsHost {
     /// The routes, if the decrypted data is HTTP.
     pub fn http(&self) -> Option<&HttpHosts> {
         match self {
-            Self::Mesh(Decrypted::Http(hosts)) | Self::Terminate { then: Decrypted::Http(hosts), .. } => {
-                Some(hosts)
-            }
+            Self::Mesh(Decrypted::Http(hosts))
+            | Self::Terminate {
+                then: Decrypted::Http(hosts),
+                ..
+            } => Some(hosts),
             _ => None,
         }
     }
@@ -174,7 +176,9 @@ pub struct Certificate {
 
 impl fmt::Debug for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Certificate").field("chain", &self.chain).finish_non_exhaustive()
+        f.debug_struct("Certificate")
+            .field("chain", &self.chain)
+            .finish_non_exhaustive()
     }
 }
 
@@ -202,6 +206,10 @@ pub enum SubjectName {
 
 impl From<&String> for SubjectName {
     fn from(name: &String) -> Self {
-        if name.contains("://") { Self::Uri(name.clone()) } else { Self::Dns(name.clone()) }
+        if name.contains("://") {
+            Self::Uri(name.clone())
+        } else {
+            Self::Dns(name.clone())
+        }
     }
 }

@@ -37,32 +37,37 @@ pub mod telemetry;
 mod text;
 
 pub use access::{
-    AMBIGUOUS_PATH, Attachment, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Authorizer,
-    AuthorizerBody, AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition,
-    Connection, ConnectionChecks, Decision, EffectivePolicies, ExportScopes, GatewayTarget, Glob,
-    HttpAuthorizer, HttpSettings, IpRange, LimitScope, NamedRule, NamespaceTargets, PathNormalization,
-    PolicyAction, PolicyKey, PolicySet, PolicyStage, PolicyTarget, PortMap, RateLimitPolicy,
-    RequestAuthentication, RequestLimit, RoutedPort, RuleSet, SecurityPolicies, SelectedPolicies, Selection,
-    Selective, Sent, TargetService, TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, USE_WAYPOINT,
-    Verdict, any_reading, gateway_labels, glob_regex, path_condition, selects_gateways,
+    AMBIGUOUS_PATH, Attachment, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule,
+    Authorizer, AuthorizerBody, AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity,
+    Condition, Connection, ConnectionChecks, Decision, EffectivePolicies, ExportScopes,
+    GatewayTarget, Glob, HttpAuthorizer, HttpSettings, IpRange, LimitScope, NamedRule,
+    NamespaceTargets, PathNormalization, PolicyAction, PolicyKey, PolicySet, PolicyStage,
+    PolicyTarget, PortMap, RateLimitPolicy, RequestAuthentication, RequestLimit, RoutedPort,
+    RuleSet, SecurityPolicies, SelectedPolicies, Selection, Selective, Sent, TargetService,
+    TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, USE_WAYPOINT, Verdict, any_reading,
+    gateway_labels, glob_regex, path_condition, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use alias::AliasRoutes;
 pub use client_tls::{ServerTls, TlsFiles, TlsMode};
 pub use cluster_domain::{DEFAULT_CLUSTER_DOMAIN, cluster_domain, set_cluster_domain};
 pub use connection_pool::{
-    ConnectionLimits, Http2Pings, HttpVersion, Keepalive, ProxyProtocolVersion, RetryBudget, TcpTimeouts,
+    ConnectionLimits, Http2Pings, HttpVersion, Keepalive, ProxyProtocolVersion, RetryBudget,
+    TcpTimeouts,
 };
 pub use destination::{Destination, Domain, ServiceRef};
 pub use destination_rule::{
-    Balancing, DestinationRule, HashKey, OutlierDetection, RuleHost, Subset, TrafficPolicy, WarmUpCurve,
+    Balancing, DestinationRule, HashKey, OutlierDetection, RuleHost, Subset, TrafficPolicy,
+    WarmUpCurve,
 };
-pub use forward::{Abort, Cors, Delay, Fault, Forward, Mirror, Retries, Share, WeightedDestination};
+pub use forward::{
+    Abort, Cors, Delay, Fault, Forward, Mirror, Retries, Share, WeightedDestination,
+};
 pub use hostname::{Hostname, InvalidHostname};
 pub use ingress::{
-    BackendTls, Certificate, ClientCertificateMode, ClientCertificates, Decrypted, ENVOY_ADMIN_PORT,
-    ENVOY_PORTS, GatewayTopology, HttpHosts, Ingress, SubjectName, Targets, TcpPort, TlsHost, TlsOptions,
-    TlsVersion,
+    BackendTls, Certificate, ClientCertificateMode, ClientCertificates, Decrypted,
+    ENVOY_ADMIN_PORT, ENVOY_PORTS, GatewayTopology, HttpHosts, Ingress, SubjectName, Targets,
+    TcpPort, TlsHost, TlsOptions, TlsVersion,
 };
 pub use locality::{Locality, LocalityLb, LocalityPattern, TopologyLabel, TopologyMatch};
 pub use matching::{HttpMatch, Request, ValueMatch, claim_path, matches_labels};

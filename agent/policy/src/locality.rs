@@ -61,7 +61,9 @@ pub struct Locality<'a> {
 impl LocalityPattern {
     /// Whether it includes the locality.
     pub fn matches(&self, locality: Locality<'_>) -> bool {
-        self.region.as_ref().is_none_or(|region| region == locality.region)
+        self.region
+            .as_ref()
+            .is_none_or(|region| region == locality.region)
             && self.zone.as_ref().is_none_or(|zone| zone == locality.zone)
     }
 }
@@ -80,12 +82,17 @@ impl<'a> Locality<'a> {
 impl LocalityLb {
     /// What `trafficDistribution: PreferSameZone` means.
     pub fn same_zone() -> Self {
-        Self::Failover { priority: vec![(TopologyLabel::Zone, None)], regions: BTreeMap::new() }
+        Self::Failover {
+            priority: vec![(TopologyLabel::Zone, None)],
+            regions: BTreeMap::new(),
+        }
     }
 
     /// The rank of an endpoint for a client, lowest first.
     pub fn rank(&self, client: Locality<'_>, endpoint: Locality<'_>) -> (usize, u8) {
-        let Self::Failover { priority, regions } = self else { return (0, 0) };
+        let Self::Failover { priority, regions } = self else {
+            return (0, 0);
+        };
         let matches = |(label, value): &&TopologyMatch| {
             endpoint.label(*label) == value.as_deref().unwrap_or_else(|| client.label(*label))
         };
@@ -97,12 +104,20 @@ impl LocalityLb {
             Some(next) if next != endpoint.region => 3,
             _ => 2,
         };
-        (priority.len() - priority.iter().take_while(matches).count(), distance)
+        (
+            priority.len() - priority.iter().take_while(matches).count(),
+            distance,
+        )
     }
 
     /// The shares of localities for a client; `None` if no entry of `distribute` matches it.
     pub fn shares(&self, client: Locality<'_>) -> Option<&[(LocalityPattern, u32)]> {
-        let Self::Distribute(entries) = self else { return None };
-        entries.iter().find(|(from, _)| from.matches(client)).map(|(_, to)| to.as_slice())
+        let Self::Distribute(entries) = self else {
+            return None;
+        };
+        entries
+            .iter()
+            .find(|(from, _)| from.matches(client))
+            .map(|(_, to)| to.as_slice())
     }
 }

@@ -77,27 +77,37 @@ impl ValueMatch {
 }
 
 /// Whether `labels` has all labels of `selector`. An empty selector matches everything.
-pub fn matches_labels(selector: &BTreeMap<String, String>, labels: &BTreeMap<String, String>) -> bool {
-    selector.iter().all(|(key, value)| labels.get(key) == Some(value))
+pub fn matches_labels(
+    selector: &BTreeMap<String, String>,
+    labels: &BTreeMap<String, String>,
+) -> bool {
+    selector
+        .iter()
+        .all(|(key, value)| labels.get(key) == Some(value))
 }
 
 impl HttpMatch {
     /// Whether the client fulfils the conditions.
     pub fn selects(&self, client: Client<'_>) -> bool {
-        self.client_namespace.as_ref().is_none_or(|expected| Some(expected) == client.namespace)
+        self.client_namespace
+            .as_ref()
+            .is_none_or(|expected| Some(expected) == client.namespace)
             && matches_labels(&self.client_labels, client.labels)
     }
 
     /// Whether the request fulfils all conditions, except those on the client.
     pub fn matches(&self, request: &Request) -> bool {
-        let is = |text: &Option<Text>, value: &str| text.as_ref().is_none_or(|text| text.matches(value));
+        let is =
+            |text: &Option<Text>, value: &str| text.as_ref().is_none_or(|text| text.matches(value));
         let headers = |(name, value): &(String, ValueMatch)| {
             value.matches(request.headers.get(name).map(String::as_str))
         };
         let query = |(name, text): &(String, Option<Text>)| {
             request.query.get(name).is_some_and(|value| is(text, value))
         };
-        self.path.as_ref().is_none_or(|path| self.matches_path(path, &request.path))
+        self.path
+            .as_ref()
+            .is_none_or(|path| self.matches_path(path, &request.path))
             && is(&self.scheme, &request.scheme)
             && is(&self.method, &request.method)
             && is(&self.authority, &request.authority)
@@ -112,8 +122,12 @@ impl HttpMatch {
         }
         let lower = |text: &str| text.to_ascii_lowercase();
         match condition {
-            Path::Text(Text::Exact(text)) => Path::Text(Text::Exact(lower(text))).matches(&lower(path)),
-            Path::Text(Text::Prefix(text)) => Path::Text(Text::Prefix(lower(text))).matches(&lower(path)),
+            Path::Text(Text::Exact(text)) => {
+                Path::Text(Text::Exact(lower(text))).matches(&lower(path))
+            }
+            Path::Text(Text::Prefix(text)) => {
+                Path::Text(Text::Prefix(lower(text))).matches(&lower(path))
+            }
             Path::Segments(prefix) => Path::Segments(lower(prefix)).matches(&lower(path)),
             Path::Text(Text::Regex(_)) => condition.matches(path),
         }
@@ -128,5 +142,7 @@ pub fn claim_path(header: &str) -> Option<Vec<String>> {
         Some(names) => names.split("."),
         None => path.strip_prefix('[')?.strip_suffix(']')?.split("]["),
     };
-    names.map(|name| (!name.is_empty()).then(|| name.to_owned())).collect()
+    names
+        .map(|name| (!name.is_empty()).then(|| name.to_owned()))
+        .collect()
 }

@@ -96,7 +96,10 @@ pub struct Client<'a> {
 
 impl Client<'_> {
     /// A client that follows only the rules for all clients.
-    pub const UNKNOWN: Client<'static> = Client { namespace: None, labels: &BTreeMap::new() };
+    pub const UNKNOWN: Client<'static> = Client {
+        namespace: None,
+        labels: &BTreeMap::new(),
+    };
 }
 
 impl PortRoutes {
@@ -104,11 +107,17 @@ impl PortRoutes {
     /// a rule for all requests in one resource hides no rule of another; then older resources.
     pub fn merge(resources: &[ServiceRoutes], port: NonZeroU16) -> Self {
         let is_for_port = |ports: &BTreeSet<NonZeroU16>| ports.contains(&port);
-        let mut resources: Vec<_> =
-            resources.iter().filter(|resource| resource.ports.as_ref().is_none_or(is_for_port)).collect();
-        let grpc = resources.iter().filter(|resource| resource.kind == RouteKind::Grpc);
+        let mut resources: Vec<_> = resources
+            .iter()
+            .filter(|resource| resource.ports.as_ref().is_none_or(is_for_port))
+            .collect();
+        let grpc = resources
+            .iter()
+            .filter(|resource| resource.kind == RouteKind::Grpc);
         let grpc: Vec<&Clients> = grpc.map(|resource| &resource.clients).collect();
-        resources.retain(|resource| resource.kind != RouteKind::Http || !grpc.contains(&&resource.clients));
+        resources.retain(|resource| {
+            resource.kind != RouteKind::Http || !grpc.contains(&&resource.clients)
+        });
         resources.sort_by_key(|resource| (&resource.routes.created, &resource.source));
         let entries = |resource: &ServiceRoutes| entries(resource, port).into_iter().peekable();
         let mut resources: Vec<_> = resources.into_iter().map(entries).collect();
@@ -119,7 +128,9 @@ impl PortRoutes {
                 Some((precedence, entries))
             });
             // The first of equal ones, which is the oldest.
-            let Some((_, entries)) = heads.min_by_key(|(precedence, _)| *precedence) else { break };
+            let Some((_, entries)) = heads.min_by_key(|(precedence, _)| *precedence) else {
+                break;
+            };
             merged.extend(entries.next());
         }
         Self(merged)
@@ -127,7 +138,10 @@ impl PortRoutes {
 
     /// Whether a rule can apply to requests of a client. If none does, its requests go to the service.
     pub fn applicable<'a>(&self, client: Client<'a>) -> impl Fn(&PortRoute) -> bool + use<'a> {
-        let are_replaced = self.0.iter().any(|route| route.replaces_others && route.applies_to(client));
+        let are_replaced = self
+            .0
+            .iter()
+            .any(|route| route.replaces_others && route.applies_to(client));
         move |route| route.applies_to(client) && (route.replaces_others || !are_replaced)
     }
 
@@ -143,36 +157,57 @@ impl PortRoutes {
     /// The rule for a request.
     pub fn select(&self, client: Client<'_>, request: &Request) -> Option<&PortRoute> {
         let applies = self.applicable(client);
-        self.0.iter().find(|route| applies(route) && route.matching.matches(request))
+        self.0
+            .iter()
+            .find(|route| applies(route) && route.matching.matches(request))
     }
 }
 
 impl PortRoute {
     fn applies_to(&self, client: Client<'_>) -> bool {
-        let in_scope = self.clients.includes(client.namespace.map(Namespace::as_str));
+        let in_scope = self
+            .clients
+            .includes(client.namespace.map(Namespace::as_str));
         in_scope && self.matching.selects(client)
     }
 }
 
 /// The conditions of one resource for a port, in its order.
 fn entries(resource: &ServiceRoutes, port: NonZeroU16) -> Vec<PortRoute> {
-    let ServiceRoutes { routes, clients, replaces_others, kind, .. } = resource;
+    let ServiceRoutes {
+        routes,
+        clients,
+        replaces_others,
+        kind,
+        ..
+    } = resource;
     let mut entries = Vec::new();
     for (number, rule) in (1..).zip(&routes.rules) {
-        let of_rule =
-            rule.name.as_ref().map_or_else(|| format!("rule {number}"), |rule| format!("rule {rule}"));
+        let of_rule = rule
+            .name
+            .as_ref()
+            .map_or_else(|| format!("rule {number}"), |rule| format!("rule {rule}"));
         let source: Arc<str> = format!("{}, {of_rule}", resource.source).into();
         let action = Arc::new(rule.action.clone());
         let all = [HttpMatch::default()];
-        let matches = if rule.matches.is_empty() { all.as_slice() } else { &rule.matches };
-        let of_port = matches.iter().filter(|matching| matching.port.is_none_or(|other| other == port.get()));
+        let matches = if rule.matches.is_empty() {
+            all.as_slice()
+        } else {
+            &rule.matches
+        };
+        let of_port = matches
+            .iter()
+            .filter(|matching| matching.port.is_none_or(|other| other == port.get()));
         entries.extend(of_port.map(|matching| PortRoute {
             source: Arc::clone(&source),
             resource: resource.source.clone(),
             kind: *kind,
             clients: clients.clone(),
             replaces_others: *replaces_others,
-            matching: HttpMatch { port: None, ..matching.clone() },
+            matching: HttpMatch {
+                port: None,
+                ..matching.clone()
+            },
             action: Arc::clone(&action),
         }));
     }
@@ -191,17 +226,29 @@ mod tests {
     use crate::{HttpRule, Path, Text, ValueMatch};
 
     fn rule(path: Path, status: u16) -> HttpRule {
-        let matching = HttpMatch { path: Some(path), ..HttpMatch::default() };
+        let matching = HttpMatch {
+            path: Some(path),
+            ..HttpMatch::default()
+        };
         HttpRule {
             name: None,
             matches: vec![matching],
-            action: Action::Respond { status, body: String::new(), headers: Default::default() },
+            action: Action::Respond {
+                status,
+                body: String::new(),
+                headers: Default::default(),
+            },
         }
     }
 
     fn resource(order: Order, rules: Vec<HttpRule>, clients: Clients) -> ServiceRoutes {
-        let routes =
-            HttpRoutes { parents: Vec::new(), clients: Clients::All, rules, order, created: String::new() };
+        let routes = HttpRoutes {
+            parents: Vec::new(),
+            clients: Clients::All,
+            rules,
+            order,
+            created: String::new(),
+        };
         ServiceRoutes {
             source: Source::new("HTTPRoute", "shop/web"),
             routes: routes.into(),
@@ -218,19 +265,31 @@ mod tests {
 
     fn status(routes: &PortRoutes, namespace: &str, path: &str) -> Option<u16> {
         let namespace = namespace.parse().unwrap();
-        let client = Client { namespace: Some(&namespace), labels: &BTreeMap::new() };
-        let request = Request { path: path.to_owned(), ..Request::default() };
-        routes.select(client, &request).map(|route| match *route.action {
-            Action::Respond { status, .. } => status,
-            _ => 0,
-        })
+        let client = Client {
+            namespace: Some(&namespace),
+            labels: &BTreeMap::new(),
+        };
+        let request = Request {
+            path: path.to_owned(),
+            ..Request::default()
+        };
+        routes
+            .select(client, &request)
+            .map(|route| match *route.action {
+                Action::Respond { status, .. } => status,
+                _ => 0,
+            })
     }
 
     #[test]
     fn order_within_a_resource_remains_and_rules_of_others_are_not_hidden() {
         let written = resource(
             Order::AsWritten,
-            vec![rule(prefix("/a"), 201), rule(prefix("/a/b"), 202), rule(prefix("/"), 203)],
+            vec![
+                rule(prefix("/a"), 201),
+                rule(prefix("/a/b"), 202),
+                rule(prefix("/"), 203),
+            ],
             Clients::All,
         );
         let sorted = resource(
@@ -243,7 +302,13 @@ mod tests {
             Clients::All,
         );
         let routes = PortRoutes::merge(&[written, sorted], NonZeroU16::MIN);
-        for (path, expected) in [("/a/b", 201), ("/c", 205), ("/c/d", 206), ("/cd", 203), ("/", 203)] {
+        for (path, expected) in [
+            ("/a/b", 201),
+            ("/c", 205),
+            ("/c/d", 206),
+            ("/cd", 203),
+            ("/", 203),
+        ] {
             assert_eq!(status(&routes, "shop", path), Some(expected), "{path}");
         }
     }
@@ -253,7 +318,11 @@ mod tests {
         let mut of_port = rule(prefix("/"), 201);
         of_port.matches.first_mut().unwrap().port = Some(80);
         let clients = Clients::In(["shop".parse().unwrap()].into());
-        let resources = [resource(Order::AsWritten, vec![of_port, rule(prefix("/"), 202)], clients)];
+        let resources = [resource(
+            Order::AsWritten,
+            vec![of_port, rule(prefix("/"), 202)],
+            clients,
+        )];
         let merged = |port: u16| PortRoutes::merge(&resources, port.try_into().unwrap());
         assert_eq!(status(&merged(80), "shop", "/"), Some(201));
         assert_eq!(status(&merged(81), "shop", "/"), Some(202));
@@ -263,11 +332,26 @@ mod tests {
 
     #[test]
     fn grpc_route_has_precedence_on_its_ports() {
-        let http = resource(Order::MostSpecific, vec![rule(prefix("/a"), 201)], Clients::All);
-        let grpc = resource(Order::MostSpecific, vec![rule(prefix("/"), 202)], Clients::All);
+        let http = resource(
+            Order::MostSpecific,
+            vec![rule(prefix("/a"), 201)],
+            Clients::All,
+        );
+        let grpc = resource(
+            Order::MostSpecific,
+            vec![rule(prefix("/"), 202)],
+            Clients::All,
+        );
         let resources = [
-            ServiceRoutes { kind: RouteKind::Http, ..http },
-            ServiceRoutes { kind: RouteKind::Grpc, ports: Some([NonZeroU16::MIN].into()), ..grpc },
+            ServiceRoutes {
+                kind: RouteKind::Http,
+                ..http
+            },
+            ServiceRoutes {
+                kind: RouteKind::Grpc,
+                ports: Some([NonZeroU16::MIN].into()),
+                ..grpc
+            },
         ];
         for (port, expected) in [(1, 202), (2, 201)] {
             let routes = PortRoutes::merge(&resources, port.try_into().unwrap());
@@ -284,10 +368,16 @@ mod tests {
             (ValueMatch::Is(text("a")), true, false),
             (ValueMatch::IsNot(text("a")), false, true),
         ] {
-            assert_eq!((condition.matches(Some("a")), condition.matches(None)), (present, absent));
+            assert_eq!(
+                (condition.matches(Some("a")), condition.matches(None)),
+                (present, absent)
+            );
         }
         let regex = |pattern: &str| Text::Regex(pattern.to_owned().try_into().unwrap());
-        assert!(regex("a.*|b").matches("ab") && !regex("a|b").matches("ab"), "the whole text");
+        assert!(
+            regex("a.*|b").matches("ab") && !regex("a|b").matches("ab"),
+            "the whole text"
+        );
         let segments = Path::Segments("/a".to_owned());
         assert!(segments.matches("/a/b") && segments.matches("/a") && !segments.matches("/ab"));
     }

@@ -23,7 +23,10 @@ impl RootNamespaces {
 
     /// The namespaces whose policies apply to the workloads of `namespace`, each once.
     pub fn with<'a>(&'a self, namespace: &'a Namespace) -> impl Iterator<Item = &'a str> {
-        self.iter().filter(move |root| *root != namespace).chain([namespace]).map(Namespace::as_str)
+        self.iter()
+            .filter(move |root| *root != namespace)
+            .chain([namespace])
+            .map(Namespace::as_str)
     }
 }
 

@@ -46,7 +46,11 @@ pub enum Clients {
 impl Clients {
     /// The namespaces that it lists; none for [`Self::All`].
     pub fn listed(&self) -> impl Iterator<Item = &Namespace> {
-        let listed = if let Self::In(namespaces) = self { Some(namespaces) } else { None };
+        let listed = if let Self::In(namespaces) = self {
+            Some(namespaces)
+        } else {
+            None
+        };
         listed.into_iter().flatten()
     }
 
@@ -90,7 +94,12 @@ pub struct HttpRule {
 }
 
 /// Sorts rules by the precedence of the Gateway API: the smallest first.
-pub type Precedence = (Reverse<(u8, usize)>, Reverse<bool>, Reverse<usize>, Reverse<usize>);
+pub type Precedence = (
+    Reverse<(u8, usize)>,
+    Reverse<bool>,
+    Reverse<usize>,
+    Reverse<usize>,
+);
 
 impl HttpMatch {
     /// The precedence of the Gateway API: an exact path, the longest prefix, a method, more headers, more query parameters. It

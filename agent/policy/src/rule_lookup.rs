@@ -59,18 +59,28 @@ enum Level {
 impl ClientClass {
     /// One of its clients.
     pub fn client(&self) -> Client<'_> {
-        Client { namespace: Some(&self.namespace), labels: &self.labels }
+        Client {
+            namespace: Some(&self.namespace),
+            labels: &self.labels,
+        }
     }
 }
 
 impl DestinationRules {
     /// Indexes rules. Of those with the same age, the earlier one takes precedence.
     pub fn new(mut entries: Vec<RuleEntry>, root: RootNamespaces, semantics: Semantics) -> Self {
-        let mut all = Self { root, semantics, ..Self::default() };
+        let mut all = Self {
+            root,
+            semantics,
+            ..Self::default()
+        };
         entries.sort_by(|a, b| a.rule.created.cmp(&b.rule.created));
         for entry in entries {
             let labels = entry.rule.selector.keys().cloned();
-            all.selected_labels.entry(entry.namespace.clone()).or_default().extend(labels);
+            all.selected_labels
+                .entry(entry.namespace.clone())
+                .or_default()
+                .extend(labels);
             let (hosts, expands) = match &entry.rule.host {
                 RuleHost::Service(service) => (service.hosts().collect(), semantics.is_istio()),
                 RuleHost::Wildcard(host) => (vec![host.to_string()], true),
@@ -80,7 +90,10 @@ impl DestinationRules {
                     Some(suffix) if expands => all.wildcards.entry(suffix.to_owned()).or_default(),
                     _ => all.exact.entry(host).or_default(),
                 };
-                match of_host.iter_mut().find(|older| semantics.is_istio() && older.has_clients_of(&entry)) {
+                match of_host
+                    .iter_mut()
+                    .find(|older| semantics.is_istio() && older.has_clients_of(&entry))
+                {
                     Some(older) => {
                         merge(Arc::make_mut(&mut older.rule), &entry.rule);
                         older.sources.extend_from_slice(&entry.sources);
@@ -95,7 +108,10 @@ impl DestinationRules {
     /// Gives the clients with one of these labels a class of their own, because a TCP route selects them.
     pub fn distinguish(&mut self, labels: &BTreeMap<String, String>) {
         for (name, value) in labels {
-            self.route_labels.entry(name.clone()).or_default().insert(value.clone());
+            self.route_labels
+                .entry(name.clone())
+                .or_default()
+                .insert(value.clone());
         }
     }
 
@@ -103,25 +119,46 @@ impl DestinationRules {
     pub fn select(&self, host: &str, owner: &Namespace, client: Client<'_>) -> Option<&RuleEntry> {
         let ranked = self.matching(host).filter_map(|(length, entry)| {
             Some((
-                (self.level(entry, owner, client)?, Reverse(length), entry.rule.selector.is_empty()),
+                (
+                    self.level(entry, owner, client)?,
+                    Reverse(length),
+                    entry.rule.selector.is_empty(),
+                ),
                 entry,
             ))
         });
-        ranked.min_by(|(a, _), (b, _)| a.cmp(b)).map(|(_, entry)| entry)
+        ranked
+            .min_by(|(a, _), (b, _)| a.cmp(b))
+            .map(|(_, entry)| entry)
     }
 
     /// The rules that any client can follow. That for all other clients comes first.
     pub fn usable(&self, host: &str, owner: &Namespace) -> impl Iterator<Item = &RuleEntry> {
-        self.select(host, owner, Client::UNKNOWN).into_iter().chain(self.restricted(host, owner))
+        self.select(host, owner, Client::UNKNOWN)
+            .into_iter()
+            .chain(self.restricted(host, owner))
     }
 
     /// The namespaces whose clients can follow another rule than all others.
     pub fn exceptions(&self, host: &str, owner: &Namespace) -> impl Iterator<Item = &Namespace> {
         self.restricted(host, owner).flat_map(move |entry| {
             let applies = move |namespace: &&Namespace| {
-                self.level(entry, owner, Client { namespace: Some(namespace), ..Client::UNKNOWN }).is_some()
+                self.level(
+                    entry,
+                    owner,
+                    Client {
+                        namespace: Some(namespace),
+                        ..Client::UNKNOWN
+                    },
+                )
+                .is_some()
             };
-            entry.rule.clients.listed().filter(applies).chain([&entry.namespace])
+            entry
+                .rule
+                .clients
+                .listed()
+                .filter(applies)
+                .chain([&entry.namespace])
         })
     }
 
@@ -130,10 +167,18 @@ impl DestinationRules {
         let names = self.selected_labels.get(namespace);
         let selected = labels.iter().filter(|(name, value)| {
             names.is_some_and(|names| names.contains(*name))
-                || self.route_labels.get(*name).is_some_and(|values| values.contains(*value))
+                || self
+                    .route_labels
+                    .get(*name)
+                    .is_some_and(|values| values.contains(*value))
         });
-        let labels = selected.map(|(name, value)| (name.clone(), value.clone())).collect();
-        ClientClass { namespace: namespace.clone(), labels }
+        let labels = selected
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect();
+        ClientClass {
+            namespace: namespace.clone(),
+            labels,
+        }
     }
 
     fn restricted(&self, host: &str, owner: &Namespace) -> impl Iterator<Item = &RuleEntry> {
@@ -145,7 +190,10 @@ impl DestinationRules {
 
     /// The rules for a host, with the length of the match.
     fn matching(&self, host: &str) -> impl Iterator<Item = (usize, &RuleEntry)> {
-        let suffixes = host.match_indices('.').filter_map(|(dot, _)| host.get(dot..)).chain([""]);
+        let suffixes = host
+            .match_indices('.')
+            .filter_map(|(dot, _)| host.get(dot..))
+            .chain([""]);
         let lists = suffixes
             .filter_map(|suffix| self.wildcards.get_key_value(suffix))
             .chain(self.exact.get_key_value(host));
@@ -155,19 +203,33 @@ impl DestinationRules {
     /// `None` if the rule does not apply to the client.
     fn level(
         &self,
-        RuleEntry { namespace, rule, .. }: &RuleEntry,
+        RuleEntry {
+            namespace, rule, ..
+        }: &RuleEntry,
         owner: &Namespace,
         client: Client<'_>,
     ) -> Option<Level> {
-        let (is_own, is_root) = (client.namespace == Some(namespace), self.root.contains(namespace.as_str()));
+        let (is_own, is_root) = (
+            client.namespace == Some(namespace),
+            self.root.contains(namespace.as_str()),
+        );
         if !rule.selector.is_empty() {
-            return (is_own && matches_labels(&rule.selector, client.labels)).then_some(Level::Client);
+            return (is_own && matches_labels(&rule.selector, client.labels))
+                .then_some(Level::Client);
         }
         match self.semantics {
             Semantics::Isthmus => (namespace == owner || is_root).then_some(Level::Service),
-            Semantics::Istio if !rule.clients.includes(client.namespace.map(Namespace::as_str)) => None,
+            Semantics::Istio
+                if !rule
+                    .clients
+                    .includes(client.namespace.map(Namespace::as_str)) =>
+            {
+                None
+            }
             // A mesh-wide default must not hide the rules of services from the gateways in its namespace.
-            Semantics::Istio if is_own && !(is_root && rule.clients == Clients::All) => Some(Level::Client),
+            Semantics::Istio if is_own && !(is_root && rule.clients == Clients::All) => {
+                Some(Level::Client)
+            }
             Semantics::Istio if namespace == owner => Some(Level::Service),
             Semantics::Istio => is_root.then_some(Level::Root),
         }
@@ -194,7 +256,10 @@ fn merge(older: &mut DestinationRule, newer: &DestinationRule) {
         (older.policy, older.ports) = (newer.policy.clone(), newer.ports.clone());
     }
     for (name, subset) in &newer.subsets {
-        older.subsets.entry(name.clone()).or_insert_with(|| subset.clone());
+        older
+            .subsets
+            .entry(name.clone())
+            .or_insert_with(|| subset.clone());
     }
 }
 
@@ -202,6 +267,8 @@ fn merge(older: &mut DestinationRule, newer: &DestinationRule) {
 impl fmt::Display for ClientClass {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.namespace)?;
-        self.labels.iter().try_for_each(|(name, value)| write!(f, ",{name}={value}"))
+        self.labels
+            .iter()
+            .try_for_each(|(name, value)| write!(f, ",{name}={value}"))
     }
 }

@@ -9,7 +9,12 @@ use crate::{Action, Forward, HeaderChanges, HttpRoutes, PathRewrite, TrafficPoli
 /// The default root namespace of Istio.
 pub const ISTIO_ROOT: &str = "istio-system";
 /// Istio's default for `retryOn`.
-const RETRY_ON: [&str; 4] = ["connect-failure", "refused-stream", "unavailable", "cancelled"];
+const RETRY_ON: [&str; 4] = [
+    "connect-failure",
+    "refused-stream",
+    "unavailable",
+    "cancelled",
+];
 
 /// Selects lookup rules and defaults. Decoded resources are the same for both.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -56,7 +61,9 @@ impl Semantics {
         {
             outliers.server_errors.get_or_insert(5);
             outliers.interval.get_or_insert(Duration::from_secs(10));
-            outliers.ejection_time.get_or_insert(Duration::from_secs(30));
+            outliers
+                .ejection_time
+                .get_or_insert(Duration::from_secs(30));
             outliers.max_ejected_percent.get_or_insert(10);
             outliers.min_healthy_percent.get_or_insert(0);
         }
@@ -65,7 +72,11 @@ impl Semantics {
 }
 
 fn complete_forward(forward: &mut Forward) {
-    if let Some(retries) = forward.retries.as_mut().filter(|retries| retries.on.is_empty()) {
+    if let Some(retries) = forward
+        .retries
+        .as_mut()
+        .filter(|retries| retries.on.is_empty())
+    {
         retries.on = RETRY_ON.map(String::from).into();
     }
     // Envoy applies the changes of a rule last. In Istio, those of its only destination follow them.
@@ -76,7 +87,8 @@ fn complete_forward(forward: &mut Forward) {
 }
 
 fn remove_overridden(changes: &mut HeaderChanges, later: &HeaderChanges) {
-    let is_in = |headers: &[(String, String)], name: &str| headers.iter().any(|(other, _)| other == name);
+    let is_in =
+        |headers: &[(String, String)], name: &str| headers.iter().any(|(other, _)| other == name);
     changes.set.retain(|(name, _)| !is_in(&later.set, name));
     changes.add.retain(|(name, _)| !is_in(&later.set, name));
     changes.remove.retain(|name| !is_in(&later.set, name));

@@ -49,7 +49,10 @@ impl ServiceEntry {
     pub fn single_addresses(&self) -> impl Iterator<Item = IpAddr> {
         let is_single =
             |(address, length): &&(IpAddr, u8)| *length == if address.is_ipv4() { 32 } else { 128 };
-        self.addresses.iter().filter(is_single).map(|(address, _)| *address)
+        self.addresses
+            .iter()
+            .filter(is_single)
+            .map(|(address, _)| *address)
     }
 }
 

@@ -82,7 +82,10 @@ impl Sidecars {
         let is_for_all = |(_, sidecar): &&(Source, Sidecar)| sidecar.selector.is_empty();
         let own = || client.namespace.into_iter().flat_map(in_namespace);
         let of_root = || self.root.iter().flat_map(in_namespace).find(is_for_all);
-        own().find(selects).or_else(|| own().find(is_for_all)).or_else(of_root)
+        own()
+            .find(selects)
+            .or_else(|| own().find(is_for_all))
+            .or_else(of_root)
     }
 }
 
@@ -90,21 +93,38 @@ impl Sidecar {
     /// What [`Self::knows`] reads, so that resources with the same hosts are equal.
     #[must_use]
     pub fn only_hosts(&self) -> Self {
-        Self { hosts: self.hosts.clone(), excluded: self.excluded.clone(), ..Self::default() }
+        Self {
+            hosts: self.hosts.clone(),
+            excluded: self.excluded.clone(),
+            ..Self::default()
+        }
     }
 
     /// Whether a host of this namespace is a known destination for a client.
-    pub fn knows(&self, client: Client<'_>, namespace: &Namespace, host: &Hostname, port: u16) -> bool {
+    pub fn knows(
+        &self,
+        client: Client<'_>,
+        namespace: &Namespace,
+        host: &Hostname,
+        port: u16,
+    ) -> bool {
         let is_in = |allowed: &EgressNamespace| match allowed {
             EgressNamespace::Any => true,
             EgressNamespace::OfClient => client.namespace == Some(namespace),
             EgressNamespace::Named(name) => name == namespace,
         };
-        let Some(hosts) = &self.hosts else { return true };
-        let port = Some(port)
-            .filter(|port| hosts.iter().chain(&self.excluded).any(|entry| entry.port == Some(*port)));
-        let matches =
-            |entry: &EgressHost| entry.port == port && is_in(&entry.namespace) && entry.host.covers(host);
+        let Some(hosts) = &self.hosts else {
+            return true;
+        };
+        let port = Some(port).filter(|port| {
+            hosts
+                .iter()
+                .chain(&self.excluded)
+                .any(|entry| entry.port == Some(*port))
+        });
+        let matches = |entry: &EgressHost| {
+            entry.port == port && is_in(&entry.namespace) && entry.host.covers(host)
+        };
         hosts.iter().any(matches) && !self.excluded.iter().any(matches)
     }
 }
@@ -137,7 +157,8 @@ mod tests {
 
     #[test]
     fn smallest_scope_applies() {
-        let [shop, demo, root] = ["shop", "demo", "isthmus-system"].map(|name| name.parse().unwrap());
+        let [shop, demo, root] =
+            ["shop", "demo", "isthmus-system"].map(|name| name.parse().unwrap());
         let of_pod = sidecar(&[("app", "web")], &[(EgressNamespace::Any, "a.com")]);
         let of_shop = sidecar(&[], &[(EgressNamespace::Any, "b.com")]);
         let of_all = sidecar(&[], &[(EgressNamespace::Any, "c.com")]);
@@ -148,19 +169,31 @@ mod tests {
                 (root, vec![selected_in_root, of_all.clone()]),
             ]
             .map(|(namespace, all)| {
-                (namespace, all.into_iter().map(|it| (Source::new("Sidecar", "a/b"), it)).collect())
+                (
+                    namespace,
+                    all.into_iter()
+                        .map(|it| (Source::new("Sidecar", "a/b"), it))
+                        .collect(),
+                )
             })
             .into(),
             root: "isthmus-system".parse().unwrap(),
             semantics: Default::default(),
         };
         let shop = "shop".parse().unwrap();
-        for (namespace, app, expected) in
-            [(&shop, "web", of_pod), (&shop, "db", of_shop), (&demo, "web", of_all)]
-        {
+        for (namespace, app, expected) in [
+            (&shop, "web", of_pod),
+            (&shop, "db", of_shop),
+            (&demo, "web", of_all),
+        ] {
             let labels = [("app".to_owned(), app.to_owned())].into();
             assert_eq!(
-                all.select(Client { namespace: Some(namespace), labels: &labels }).unwrap().1,
+                all.select(Client {
+                    namespace: Some(namespace),
+                    labels: &labels
+                })
+                .unwrap()
+                .1,
                 expected
             );
         }
@@ -174,10 +207,16 @@ mod tests {
             &[
                 (EgressNamespace::OfClient, "*"),
                 (EgressNamespace::Any, "*.example.com"),
-                (EgressNamespace::Named(demo.clone()), "web.demo.svc.cluster.local"),
+                (
+                    EgressNamespace::Named(demo.clone()),
+                    "web.demo.svc.cluster.local",
+                ),
             ],
         );
-        let client = Client { namespace: Some(&shop), labels: &BTreeMap::new() };
+        let client = Client {
+            namespace: Some(&shop),
+            labels: &BTreeMap::new(),
+        };
         for (namespace, host, expected) in [
             (&shop, "db.shop.svc.cluster.local", true),
             (&demo, "web.demo.svc.cluster.local", true),
@@ -186,7 +225,11 @@ mod tests {
             (&demo, "example.com", false),
         ] {
             let host = host.to_owned().try_into().unwrap();
-            assert_eq!(sidecar.knows(client, namespace, &host, 80), expected, "{host}");
+            assert_eq!(
+                sidecar.knows(client, namespace, &host, 80),
+                expected,
+                "{host}"
+            );
         }
     }
 }

@@ -15,7 +15,10 @@ pub struct Source {
 impl Source {
     /// The resource of a kind with the key `namespace/name`.
     pub fn new(kind: &'static str, key: impl fmt::Display) -> Self {
-        Self { kind, key: key.to_string().into() }
+        Self {
+            kind,
+            key: key.to_string().into(),
+        }
     }
 }
 

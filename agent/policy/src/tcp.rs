@@ -52,7 +52,8 @@ pub struct StreamRule {
 impl StreamRule {
     /// Whether it applies to the connections of a client to a port.
     pub fn applies(&self, client: Client<'_>, port: NonZeroU16) -> bool {
-        self.clients.includes(client.namespace.map(Namespace::as_str))
+        self.clients
+            .includes(client.namespace.map(Namespace::as_str))
             && matches_labels(&self.rule.client.labels, client.labels)
             && self.has_port(port)
     }

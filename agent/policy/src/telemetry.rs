@@ -164,20 +164,41 @@ impl Telemetry {
 
 impl Telemetries {
     /// What the proxy of a workload reports. At most three resources apply: that of the mesh, of the namespace, and of the workload.
-    pub fn signals(&self, namespace: &Namespace, workload: PolicyTarget<'_>, mode: Mode) -> Signals {
+    pub fn signals(
+        &self,
+        namespace: &Namespace,
+        workload: PolicyTarget<'_>,
+        mode: Mode,
+    ) -> Signals {
         let selects = |resource: &Telemetry| {
             !resource.has_no_selector() && resource.selection.includes(workload) == Some(true)
         };
         let levels = [
-            self.root.iter().find_map(|root| self.oldest(root, Telemetry::has_no_selector)),
+            self.root
+                .iter()
+                .find_map(|root| self.oldest(root, Telemetry::has_no_selector)),
             self.oldest(namespace, Telemetry::has_no_selector),
             self.oldest(namespace, selects),
         ];
-        Signals::new(&levels.into_iter().flatten().collect::<Vec<_>>(), &self.providers, mode)
+        Signals::new(
+            &levels.into_iter().flatten().collect::<Vec<_>>(),
+            &self.providers,
+            mode,
+        )
     }
 
-    fn oldest(&self, namespace: &Namespace, applies: impl Fn(&Telemetry) -> bool) -> Option<&Telemetry> {
-        let resources = self.resources.get(namespace.as_str())?.values().map(AsRef::as_ref);
-        resources.filter(|resource| applies(resource)).min_by_key(|resource| &resource.created)
+    fn oldest(
+        &self,
+        namespace: &Namespace,
+        applies: impl Fn(&Telemetry) -> bool,
+    ) -> Option<&Telemetry> {
+        let resources = self
+            .resources
+            .get(namespace.as_str())?
+            .values()
+            .map(AsRef::as_ref);
+        resources
+            .filter(|resource| applies(resource))
+            .min_by_key(|resource| &resource.created)
     }
 }

@@ -57,9 +57,9 @@ impl Path {
     pub fn matches(&self, path: &str) -> bool {
         match self {
             Self::Text(text) => text.matches(path),
-            Self::Segments(prefix) => {
-                path.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-            }
+            Self::Segments(prefix) => path
+                .strip_prefix(prefix)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
         }
     }
 }
@@ -83,8 +83,19 @@ impl Pattern {
 
 /// Matches only the whole text, as Envoy does.
 fn compile(pattern: &str, limit: usize) -> Result<Regex, PatternError> {
-    let compiled = RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(limit).build();
-    compiled.map_err(|error| PatternError(error.to_string().lines().last().unwrap_or_default().to_owned()))
+    let compiled = RegexBuilder::new(&format!("^(?:{pattern})$"))
+        .size_limit(limit)
+        .build();
+    compiled.map_err(|error| {
+        PatternError(
+            error
+                .to_string()
+                .lines()
+                .last()
+                .unwrap_or_default()
+                .to_owned(),
+        )
+    })
 }
 
 impl TryFrom<String> for Pattern {
@@ -108,7 +119,11 @@ impl From<Pattern> for String {
 
 impl fmt::Display for PatternError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "is not a regular expression in RE2 syntax: {}", self.0.trim_start_matches("error: "))
+        write!(
+            f,
+            "is not a regular expression in RE2 syntax: {}",
+            self.0.trim_start_matches("error: ")
+        )
     }
 }
 

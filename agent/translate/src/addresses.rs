@@ -53,7 +53,9 @@ pub(crate) struct AddressOwners<'a> {
 
 impl<'a> AddressOwners<'a> {
     pub(crate) fn new(mesh: &'a MeshObjects, imports: &'a Imports) -> Self {
-        let vips = imports.iter().map(|(id, import)| (&id.service, import.port.vip.iter().copied()));
+        let vips = imports
+            .iter()
+            .map(|(id, import)| (&id.service, import.port.vip.iter().copied()));
         Self::with_vips(mesh, vips)
     }
 
@@ -65,24 +67,53 @@ impl<'a> AddressOwners<'a> {
         let (mut addresses, mut services) = (Vec::new(), BTreeSet::new());
         for (id, service) in mesh.services_with_ports() {
             services.insert((Domain::Cluster, id));
-            addresses.extend(service.addresses.iter().map(|address| (*address, Owner::Service(id))));
+            addresses.extend(
+                service
+                    .addresses
+                    .iter()
+                    .map(|address| (*address, Owner::Service(id))),
+            );
         }
         for (id, cluster_ips) in &mesh.derived_services {
-            addresses.extend(cluster_ips.iter().map(|address| (*address, Owner::Service(id))));
+            addresses.extend(
+                cluster_ips
+                    .iter()
+                    .map(|address| (*address, Owner::Service(id))),
+            );
         }
         for (id, vips) in vips {
             services.insert((Domain::Clusterset, id));
-            addresses.extend(vips.into_iter().map(|address| (address, Owner::Service(id))));
+            addresses.extend(
+                vips.into_iter()
+                    .map(|address| (address, Owner::Service(id))),
+            );
         }
-        for (key, pod) in mesh.pods.iter().chain(&mesh.pods_without_sidecar).chain(&mesh.ambient) {
-            addresses.extend(pod.addresses.iter().map(|address| (*address, Owner::Workload(key))));
+        for (key, pod) in mesh
+            .pods
+            .iter()
+            .chain(&mesh.pods_without_sidecar)
+            .chain(&mesh.ambient)
+        {
+            addresses.extend(
+                pod.addresses
+                    .iter()
+                    .map(|address| (*address, Owner::Workload(key))),
+            );
         }
         addresses.sort_by_key(|(address, _)| *address);
-        Self { addresses, services }
+        Self {
+            addresses,
+            services,
+        }
     }
 
     /// Decides whether a resource in `namespace` can use an IP address, a DNS name or a Unix socket.
-    pub(crate) fn claim(&self, namespace: &str, address: &str, usage: AddressUse) -> Result<(), Conflict> {
+    pub(crate) fn claim(
+        &self,
+        namespace: &str,
+        address: &str,
+        usage: AddressUse,
+    ) -> Result<(), Conflict> {
         match address.parse() {
             Ok(address) => self.claim_ip(namespace, address, usage),
             Err(_) => self.claim_name(namespace, address, usage),
@@ -108,7 +139,9 @@ impl<'a> AddressOwners<'a> {
             }
             (Some(Owner::Service(_)), _) => Err(Conflict::Service),
             (Some(Owner::Workload(_)), _) => Err(Conflict::Workload),
-            (None, AddressUse::Endpoint(_) | AddressUse::Machine) if is_local(address.to_canonical()) => {
+            (None, AddressUse::Endpoint(_) | AddressUse::Machine)
+                if is_local(address.to_canonical()) =>
+            {
                 Err(Conflict::Client)
             }
             (None, _) => Ok(()),
@@ -125,9 +158,14 @@ impl<'a> AddressOwners<'a> {
 
     fn owners(&self, address: IpAddr) -> impl Iterator<Item = Owner<'a>> {
         let address = address.to_canonical();
-        let first = self.addresses.partition_point(|(other, _)| *other < address);
+        let first = self
+            .addresses
+            .partition_point(|(other, _)| *other < address);
         let following = self.addresses.get(first..).unwrap_or_default();
-        following.iter().take_while(move |(other, _)| *other == address).map(|(_, owner)| *owner)
+        following
+            .iter()
+            .take_while(move |(other, _)| *other == address)
+            .map(|(_, owner)| *owner)
     }
 
     /// The agent does not know what other names resolve to.
@@ -136,7 +174,9 @@ impl<'a> AddressOwners<'a> {
             id.namespace.as_str() != namespace && self.services.contains(&(domain, &id))
         };
         match usage {
-            AddressUse::Destination if service_named(name).is_some_and(is_foreign) => Err(Conflict::Service),
+            AddressUse::Destination if service_named(name).is_some_and(is_foreign) => {
+                Err(Conflict::Service)
+            }
             AddressUse::Endpoint(_) if name.starts_with("unix://") || name == "localhost" => {
                 Err(Conflict::Client)
             }
@@ -158,8 +198,13 @@ fn is_local(address: IpAddr) -> bool {
 /// The Service or import with this complete name.
 pub(crate) fn service_named(host: &str) -> Option<(Domain, ServiceId)> {
     let mut labels = host.split('.');
-    let id = ServiceId { name: labels.next()?.parse().ok()?, namespace: labels.next()?.parse().ok()? };
-    let domain = [Domain::Cluster, Domain::Clusterset].into_iter().find(|domain| domain.host(&id) == host)?;
+    let id = ServiceId {
+        name: labels.next()?.parse().ok()?,
+        namespace: labels.next()?.parse().ok()?,
+    };
+    let domain = [Domain::Cluster, Domain::Clusterset]
+        .into_iter()
+        .find(|domain| domain.host(&id) == host)?;
     Some((domain, id))
 }
 
@@ -175,7 +220,10 @@ mod tests {
 
     #[test]
     fn namespace_uses_only_its_own_addresses_and_those_without_an_owner() {
-        let web = MeshService { addresses: vec![parse("10.96.0.1")], ..MeshService::default() };
+        let web = MeshService {
+            addresses: vec![parse("10.96.0.1")],
+            ..MeshService::default()
+        };
         let mesh = MeshObjects {
             services: [(parse("shop/web"), Arc::new(web))].into(),
             derived_services: [(parse("shop/api-clusterset"), vec![parse("10.96.0.2")])].into(),
@@ -187,8 +235,18 @@ mod tests {
             ("team", "198.51.100.1", Destination, None),
             ("team", "169.254.169.254", Destination, None),
             ("shop", "10.96.0.1", Destination, Some(Conflict::Service)),
-            ("team", "::ffff:10.96.0.1", Destination, Some(Conflict::Service)),
-            ("team", "web.shop.svc.cluster.local", Destination, Some(Conflict::Service)),
+            (
+                "team",
+                "::ffff:10.96.0.1",
+                Destination,
+                Some(Conflict::Service),
+            ),
+            (
+                "team",
+                "web.shop.svc.cluster.local",
+                Destination,
+                Some(Conflict::Service),
+            ),
             ("shop", "web.shop.svc.cluster.local", Destination, None),
             ("team", "web.shop.example.com", Destination, None),
             ("shop", "10.96.0.1", Endpoint(80), None),
@@ -197,10 +255,30 @@ mod tests {
             ("team", "10.96.0.2", Endpoint(80), Some(Conflict::Service)),
             ("team", "127.0.0.2", Endpoint(80), Some(Conflict::Client)),
             ("team", "0.0.0.0", Endpoint(80), Some(Conflict::Client)),
-            ("team", "::ffff:127.0.0.1", Endpoint(80), Some(Conflict::Client)),
-            ("team", "169.254.169.254", Endpoint(80), Some(Conflict::Client)),
-            ("team", "unix:///run/agent", Endpoint(80), Some(Conflict::Client)),
-            ("team", "api.example.com", Endpoint(15_000), Some(Conflict::AdminPort)),
+            (
+                "team",
+                "::ffff:127.0.0.1",
+                Endpoint(80),
+                Some(Conflict::Client),
+            ),
+            (
+                "team",
+                "169.254.169.254",
+                Endpoint(80),
+                Some(Conflict::Client),
+            ),
+            (
+                "team",
+                "unix:///run/agent",
+                Endpoint(80),
+                Some(Conflict::Client),
+            ),
+            (
+                "team",
+                "api.example.com",
+                Endpoint(15_000),
+                Some(Conflict::AdminPort),
+            ),
             ("team", "198.51.100.1", Endpoint(15_000), None),
             ("shop", "10.96.0.1", Machine, Some(Conflict::Service)),
             ("shop", "::1", Machine, Some(Conflict::Client)),

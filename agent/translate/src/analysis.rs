@@ -26,7 +26,8 @@ use std::fmt::Display;
 use agent_ir::CatalogEntry;
 use agent_objects::source_state::{Problem, Reason, Severity, Subject};
 use agent_objects::{
-    FieldPath, GrpcRoute, HttpRoute, IstioGateway, Kind, LocalObjects, ObjectKey, Resource, VirtualService,
+    FieldPath, GrpcRoute, HttpRoute, IstioGateway, Kind, LocalObjects, ObjectKey, Resource,
+    VirtualService,
 };
 use agent_policy::envoy_filter::EnvoyFilter;
 use agent_policy::telemetry::Telemetry;
@@ -75,11 +76,19 @@ pub struct Analyzer {
 impl Analyzer {
     /// Without resources.
     pub fn new(settings: MeshSettings) -> Self {
-        Self { settings, objects: LocalObjects::default(), inventory: Inventory::default() }
+        Self {
+            settings,
+            objects: LocalObjects::default(),
+            inventory: Inventory::default(),
+        }
     }
 
     /// The findings; `None` if nothing changed that they depend on.
-    pub fn update(&mut self, objects: &LocalObjects, inventory: Inventory) -> Option<Vec<AnalysisFinding>> {
+    pub fn update(
+        &mut self,
+        objects: &LocalObjects,
+        inventory: Inventory,
+    ) -> Option<Vec<AnalysisFinding>> {
         let mut resources = LocalObjects {
             istio_gateways: objects.istio_gateways.clone(),
             authorization_policies: objects.authorization_policies.clone(),
@@ -94,12 +103,12 @@ impl Analyzer {
             resources.services = objects.services.clone();
         }
         // Other controllers support more. The status of a route has the validation errors for the agent's own Gateways.
-        resources
-            .http_routes
-            .retain(|_, route| !(route.routes.parents.is_empty() && route.service_entries.is_empty()));
-        resources
-            .grpc_routes
-            .retain(|_, route| !(route.routes.parents.is_empty() && route.service_entries.is_empty()));
+        resources.http_routes.retain(|_, route| {
+            !(route.routes.parents.is_empty() && route.service_entries.is_empty())
+        });
+        resources.grpc_routes.retain(|_, route| {
+            !(route.routes.parents.is_empty() && route.service_entries.is_empty())
+        });
         if self.inventory == inventory && self.objects == resources {
             return None;
         }
@@ -109,12 +118,19 @@ impl Analyzer {
 }
 
 /// Checks all resources.
-pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSettings) -> Vec<AnalysisFinding> {
+pub fn check(
+    objects: &LocalObjects,
+    inventory: &Inventory,
+    settings: &MeshSettings,
+) -> Vec<AnalysisFinding> {
     let mut resolved = Cow::Borrowed(objects);
     inventory.aliases.resolve(&mut resolved, settings);
     let objects = &*resolved;
     let entries = service_entries::entries(objects);
-    let (root, rules) = (&settings.root, destination_rules(&objects.destination_rules, settings));
+    let (root, rules) = (
+        &settings.root,
+        destination_rules(&objects.destination_rules, settings),
+    );
     let mut findings = Vec::new();
     let mut check = |kind, key: &ObjectKey, check: &dyn Fn(&mut Checker<'_>)| {
         let mut checker = Checker {
@@ -140,25 +156,39 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSetti
         });
     }
     for (key, route) in &objects.http_routes {
-        check(&HttpRoute::RESOURCE, key, &|checker| checker.route(&route.routes, &route.service_entries));
+        check(&HttpRoute::RESOURCE, key, &|checker| {
+            checker.route(&route.routes, &route.service_entries)
+        });
     }
     for (key, route) in &objects.grpc_routes {
-        check(&GrpcRoute::RESOURCE, key, &|checker| checker.route(&route.routes, &route.service_entries));
+        check(&GrpcRoute::RESOURCE, key, &|checker| {
+            checker.route(&route.routes, &route.service_entries)
+        });
     }
     for (key, rule) in &objects.destination_rules {
-        check(&DestinationRule::RESOURCE, key, &|checker| checker.destination_rule(rule));
+        check(&DestinationRule::RESOURCE, key, &|checker| {
+            checker.destination_rule(rule)
+        });
     }
     for (key, gateway) in &objects.istio_gateways {
-        check(&IstioGateway::RESOURCE, key, &|checker| checker.istio_gateway(gateway));
+        check(&IstioGateway::RESOURCE, key, &|checker| {
+            checker.istio_gateway(gateway)
+        });
     }
     for (key, entry) in &objects.service_entries {
-        check(&ServiceEntry::RESOURCE, key, &|checker| checker.service_entry(entry));
+        check(&ServiceEntry::RESOURCE, key, &|checker| {
+            checker.service_entry(entry)
+        });
     }
     for (key, filter) in &objects.envoy_filters {
-        check(&EnvoyFilter::RESOURCE, key, &|checker| checker.envoy_filter(filter));
+        check(&EnvoyFilter::RESOURCE, key, &|checker| {
+            checker.envoy_filter(filter)
+        });
     }
     for (key, telemetry) in &objects.telemetries {
-        check(&Telemetry::RESOURCE, key, &|checker| checker.telemetry(telemetry));
+        check(&Telemetry::RESOURCE, key, &|checker| {
+            checker.telemetry(telemetry)
+        });
     }
     for (id, first) in &inventory.ignored_endpoints {
         check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| {
@@ -172,7 +202,8 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSetti
     undeclared_protocol::check(objects, inventory, &mut check);
     access::check(objects, check);
     findings.extend(
-        servers::by_selector(&objects.istio_gateways, settings).filter_map(|server| server.finding()),
+        servers::by_selector(&objects.istio_gateways, settings)
+            .filter_map(|server| server.finding()),
     );
     findings.extend(root_namespace::check(objects, settings));
     findings.extend_from_slice(&inventory.left_out);
@@ -181,7 +212,11 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSetti
 
 /// Checks the resources in files. The cluster can have other services.
 pub fn check_files(objects: &LocalObjects, settings: &MeshSettings) -> Vec<AnalysisFinding> {
-    check(objects, &Inventory::without_federation(objects, None, settings), settings)
+    check(
+        objects,
+        &Inventory::without_federation(objects, None, settings),
+        settings,
+    )
 }
 
 /// Checks one resource.
@@ -200,7 +235,14 @@ struct Checker<'a> {
 impl<'a> Checker<'a> {
     fn add(&mut self, severity: Severity, reason: Reason, field: FieldPath, message: String) {
         let (kind, key) = (self.kind, self.key.clone());
-        let finding = AnalysisFinding { kind, key, field, severity, reason, message };
+        let finding = AnalysisFinding {
+            kind,
+            key,
+            field,
+            severity,
+            reason,
+            message,
+        };
         // A rule can apply to sidecars and to several gateways.
         if !self.findings.contains(&finding) {
             self.findings.push(finding);
@@ -226,7 +268,11 @@ impl<'a> Checker<'a> {
 
     /// Reports a missing service, but only once for each resource. It is a warning if others than the known ones may exist.
     fn add_unknown_service(&mut self, severity: Severity, field: FieldPath, service: &ServiceRef) {
-        let severity = if self.inventory.is_complete() { severity } else { Severity::Warning };
+        let severity = if self.inventory.is_complete() {
+            severity
+        } else {
+            Severity::Warning
+        };
         let message = match service.domain {
             Some(Domain::External) => {
                 format!(
@@ -239,7 +285,8 @@ impl<'a> Checker<'a> {
             ),
         };
         let is_known = |finding: &AnalysisFinding| {
-            finding.message == message && (finding.severity == severity || severity == Severity::Warning)
+            finding.message == message
+                && (finding.severity == severity || severity == Severity::Warning)
         };
         if !self.findings.iter().any(is_known) {
             self.add(severity, Reason::UnknownService, field, message);
@@ -248,17 +295,29 @@ impl<'a> Checker<'a> {
 
     /// The complete names of a service, each with the namespace of its Service or ServiceEntry.
     fn owners(&self, service: &ServiceRef) -> Vec<(String, Namespace)> {
-        let entries = service.external_id().and_then(|id| self.entries.get(&id)).into_iter().flatten();
+        let entries = service
+            .external_id()
+            .and_then(|id| self.entries.get(&id))
+            .into_iter()
+            .flatten();
         let external: Vec<_> = entries
             .filter_map(|(key, host, _)| Some((host.to_string(), key.namespace.parse().ok()?)))
             .collect();
-        let local = domains(service).map(|domain| (domain.host(&service.id), service.id.namespace.clone()));
-        if external.is_empty() { local.collect() } else { external }
+        let local =
+            domains(service).map(|domain| (domain.host(&service.id), service.id.namespace.clone()));
+        if external.is_empty() {
+            local.collect()
+        } else {
+            external
+        }
     }
 
     /// The DestinationRules that clients of the service can follow.
     fn rules_of(&self, service: &ServiceRef) -> Vec<&'a RuleEntry> {
-        self.owners(service).iter().flat_map(|(host, owner)| self.rules.usable(host, owner)).collect()
+        self.owners(service)
+            .iter()
+            .flat_map(|(host, owner)| self.rules.usable(host, owner))
+            .collect()
     }
 }
 
@@ -273,18 +332,36 @@ fn name_of(service: &ServiceRef) -> String {
 /// For messages: `80, 443`, or `none`.
 fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
     const MAX: usize = 10;
-    let mut items: Vec<String> = items.into_iter().take(MAX + 1).map(|item| item.to_string()).collect();
+    let mut items: Vec<String> = items
+        .into_iter()
+        .take(MAX + 1)
+        .map(|item| item.to_string())
+        .collect();
     if let Some(last) = items.get_mut(MAX) {
         "…".clone_into(last);
     }
-    if items.is_empty() { "none".to_owned() } else { items.join(", ") }
+    if items.is_empty() {
+        "none".to_owned()
+    } else {
+        items.join(", ")
+    }
 }
 
 impl From<AnalysisFinding> for Problem {
     /// For an object of the API server.
     fn from(finding: AnalysisFinding) -> Self {
-        let AnalysisFinding { kind, key, field, severity, reason, message } = finding;
+        let AnalysisFinding {
+            kind,
+            key,
+            field,
+            severity,
+            reason,
+            message,
+        } = finding;
         let field = Some(field.to_string());
-        Self { field, ..Self::of_object(severity, reason, Subject::Object(kind, key), message) }
+        Self {
+            field,
+            ..Self::of_object(severity, reason, Subject::Object(kind, key), message)
+        }
     }
 }

@@ -11,9 +11,12 @@ use std::sync::Arc;
 
 use agent_data_plane::{ClusterTag, ServicePortId, Via};
 use agent_ir::{
-    Backend, BackendId, Backends, Endpoint, LocalityOrder, Origin, PortEndpoints, Priority, TopologyHints,
+    Backend, BackendId, Backends, Endpoint, LocalityOrder, Origin, PortEndpoints, Priority,
+    TopologyHints,
 };
-use agent_policy::{Balancing, Client, Domain, LocalityLb, RuleEntry, Source, Subset, TrafficPolicy};
+use agent_policy::{
+    Balancing, Client, Domain, LocalityLb, RuleEntry, Source, Subset, TrafficPolicy,
+};
 use federation_model::{AppProtocol, Namespace};
 
 use self::client_tls::Caller;
@@ -34,10 +37,17 @@ pub(crate) struct AppliedRule<'a> {
 impl Context<'_> {
     /// The backends of clients without rules of their own.
     pub(crate) fn backends(&self, headless: &HeadlessPods, last: &Backends) -> Backends {
-        let all =
-            self.catalog.ports().flat_map(|(id, ..)| self.port_backends(&id, headless, Client::UNKNOWN));
-        all.map(|backend| (backend.id.clone(), agent_ir::memo::reuse(last.get(&backend.id), backend)))
-            .collect()
+        let all = self
+            .catalog
+            .ports()
+            .flat_map(|(id, ..)| self.port_backends(&id, headless, Client::UNKNOWN));
+        all.map(|backend| {
+            (
+                backend.id.clone(),
+                agent_ir::memo::reuse(last.get(&backend.id), backend),
+            )
+        })
+        .collect()
     }
 
     /// The backends of a sidecar for one service port.
@@ -47,10 +57,16 @@ impl Context<'_> {
         headless: &HeadlessPods,
         client: Client<'_>,
     ) -> Vec<Backend> {
-        let ids = self.with_subsets(id, &id.port.service.namespace, client).into_iter();
-        let all: Vec<_> = ids.filter_map(|id| self.backend(id, client, Caller::Sidecar)).collect();
-        let pods =
-            all.first().zip(headless.get(id)).map(|(service, pods)| headless::pod_backends(service, pods));
+        let ids = self
+            .with_subsets(id, &id.port.service.namespace, client)
+            .into_iter();
+        let all: Vec<_> = ids
+            .filter_map(|id| self.backend(id, client, Caller::Sidecar))
+            .collect();
+        let pods = all
+            .first()
+            .zip(headless.get(id))
+            .map(|(service, pods)| headless::pod_backends(service, pods));
         all.into_iter()
             .map(|backend| self.with_tcp_route(backend, client))
             .chain(pods.unwrap_or_default())
@@ -58,10 +74,27 @@ impl Context<'_> {
     }
 
     /// The id of a port, and those of the subsets that a client has.
-    fn with_subsets(&self, id: &BackendId, owner: &Namespace, client: Client<'_>) -> Vec<BackendId> {
-        let rule = self.routing.destination_rules.select(&id.host(), owner, client);
-        let subsets = rule.into_iter().flat_map(|entry| entry.rule.subsets.keys().cloned().map(Some));
-        [None].into_iter().chain(subsets).map(|subset| BackendId { subset, ..id.clone() }).collect()
+    fn with_subsets(
+        &self,
+        id: &BackendId,
+        owner: &Namespace,
+        client: Client<'_>,
+    ) -> Vec<BackendId> {
+        let rule = self
+            .routing
+            .destination_rules
+            .select(&id.host(), owner, client);
+        let subsets = rule
+            .into_iter()
+            .flat_map(|entry| entry.rule.subsets.keys().cloned().map(Some));
+        [None]
+            .into_iter()
+            .chain(subsets)
+            .map(|subset| BackendId {
+                subset,
+                ..id.clone()
+            })
+            .collect()
     }
 
     /// The settings and the subset that a client uses. `None` if its DestinationRule lacks the subset.
@@ -72,7 +105,9 @@ impl Context<'_> {
         client: Client<'_>,
     ) -> Option<AppliedRule<'_>> {
         let Some(RuleEntry { rule, sources, .. }) =
-            self.routing.destination_rules.select(&id.host(), owner, client)
+            self.routing
+                .destination_rules
+                .select(&id.host(), owner, client)
         else {
             return id.subset.is_none().then(AppliedRule::default);
         };
@@ -81,19 +116,34 @@ impl Context<'_> {
             None => None,
         };
         let semantics = self.settings.semantics;
-        let policy = semantics.complete_policy(rule.policy_with(semantics, id.port.port.get(), subset));
-        Some(AppliedRule { policy, subset, sources: sources.clone() })
+        let policy =
+            semantics.complete_policy(rule.policy_with(semantics, id.port.port.get(), subset));
+        Some(AppliedRule {
+            policy,
+            subset,
+            sources: sources.clone(),
+        })
     }
 
     /// A backend with the endpoints of its service. `None` for an external service.
-    pub(crate) fn backend(&self, id: BackendId, client: Client<'_>, caller: Caller) -> Option<Backend> {
+    pub(crate) fn backend(
+        &self,
+        id: BackendId,
+        client: Client<'_>,
+        caller: Caller,
+    ) -> Option<Backend> {
         let owner = id.port.service.namespace.clone();
-        let AppliedRule { mut policy, subset, sources } = self.rule_for(&id, &owner, client)?;
+        let AppliedRule {
+            mut policy,
+            subset,
+            sources,
+        } = self.rule_for(&id, &owner, client)?;
         let identities = self.accepted_identities(&policy);
         let (port, hints) = match id.domain {
-            Domain::Cluster => {
-                (self.local_port(&id.port, caller)?, self.mesh.services.get(&id.port.service)?.hints.clone())
-            }
+            Domain::Cluster => (
+                self.local_port(&id.port, caller)?,
+                self.mesh.services.get(&id.port.service)?.hints.clone(),
+            ),
             Domain::Clusterset => {
                 // Traffic between clusters always uses mTLS.
                 policy.tls = None;
@@ -102,17 +152,26 @@ impl Context<'_> {
             Domain::External => return None,
         };
         let semantics = self.settings.semantics;
-        let mut backend = Backend { hints, sources, semantics, ..Backend::new(id, port, policy) };
+        let mut backend = Backend {
+            hints,
+            sources,
+            semantics,
+            ..Backend::new(id, port, policy)
+        };
         self.apply_connection_settings(&mut backend, &owner, client, caller);
         if backend.id.domain == Domain::Cluster {
             self.complete_local(&mut backend, caller);
         }
         if let Some((name, subset)) = backend.id.subset.as_ref().zip(subset) {
-            backend.port.filter_map(|endpoint| self.select(endpoint, &backend.id.port, name, subset));
+            backend
+                .port
+                .filter_map(|endpoint| self.select(endpoint, &backend.id.port, name, subset));
         }
         identities::restrict(&mut backend.port, identities);
         backend.locality = self.locality(&backend);
-        backend.has_gateway_target = backend.port.has_gateway_target(&self.clusterset.trust.cluster);
+        backend.has_gateway_target = backend
+            .port
+            .has_gateway_target(&self.clusterset.trust.cluster);
 
         Some(backend)
     }
@@ -125,7 +184,14 @@ impl Context<'_> {
         }
         let port = service.ports.iter().find(|port| port.port == id.port)?;
         let cluster = &self.clusterset.trust.cluster;
-        Some(crate::workloads::local_port(&id.service, service, port, None, self.workloads, cluster))
+        Some(crate::workloads::local_port(
+            &id.service,
+            service,
+            port,
+            None,
+            self.workloads,
+            cluster,
+        ))
     }
 
     /// An imported port whose local endpoints have their workloads.
@@ -133,8 +199,9 @@ impl Context<'_> {
         let mut port = self.clusterset.imports.get(id)?.port.clone();
         let is_local = |endpoint: &Endpoint| endpoint.cluster == self.clusterset.trust.cluster;
         if port.endpoints().any(is_local) {
-            let endpoints =
-                Arc::make_mut(&mut port.priorities).iter_mut().flat_map(|priority| &mut priority.endpoints);
+            let endpoints = Arc::make_mut(&mut port.priorities)
+                .iter_mut()
+                .flat_map(|priority| &mut priority.endpoints);
             for endpoint in endpoints.filter(|endpoint| is_local(endpoint)) {
                 endpoint.workload = self.workloads.at(endpoint.address.ip()).cloned();
             }
@@ -143,7 +210,17 @@ impl Context<'_> {
     }
 
     /// Leaves the choice of the endpoint to kube-proxy, or adds the endpoints of other clusters after the local ones.
-    fn complete_local(&self, Backend { id, port, policy, spans_clusters, .. }: &mut Backend, caller: Caller) {
+    fn complete_local(
+        &self,
+        Backend {
+            id,
+            port,
+            policy,
+            spans_clusters,
+            ..
+        }: &mut Backend,
+        caller: Caller,
+    ) {
         let local = &self.clusterset.trust.cluster;
         if let (Some(Balancing::Passthrough), Some(address), None) =
             (&policy.balancing, id.address, &id.subset)
@@ -154,13 +231,24 @@ impl Context<'_> {
                 Via::Mtls { .. } => Some(endpoint.workload.as_ref()?.id.clone()),
             };
             let identities: Option<Vec<_>> = port.endpoints().map(identity).collect();
-            let via = Via::sidecar(id.port.port.get(), id.host(), identities.unwrap_or_default());
-            let endpoints = vec![Endpoint::new((address, id.port.port.get()).into(), local.clone(), via)];
+            let via = Via::sidecar(
+                id.port.port.get(),
+                id.host(),
+                identities.unwrap_or_default(),
+            );
+            let endpoints = vec![Endpoint::new(
+                (address, id.port.port.get()).into(),
+                local.clone(),
+                via,
+            )];
             if port.endpoints().count() > 0 {
                 port.priorities = vec![Priority { endpoints }].into();
             }
         } else if policy.origination().is_none()
-            && self.catalog.get(id.domain, &id.port.service).is_some_and(|entry| entry.spans_clusters)
+            && self
+                .catalog
+                .get(id.domain, &id.port.service)
+                .is_some_and(|entry| entry.spans_clusters)
             && let Some(mut import) = self.imported_port(&id.port)
         {
             import.filter_map(|endpoint| (endpoint.cluster != *local).then_some(endpoint));
@@ -170,14 +258,31 @@ impl Context<'_> {
     }
 
     /// `localityLbSetting` overrides `trafficDistribution`. It also orders the clusters, unless a FailoverPolicy does.
-    fn locality(&self, Backend { id, policy, spans_clusters, hints, .. }: &Backend) -> Option<LocalityOrder> {
-        let import = if *spans_clusters { self.clusterset.imports.get(&id.port) } else { None };
-        let needs_outliers = self.settings.semantics.is_istio() && !spans_clusters && !policy.is_zone_aware;
+    fn locality(
+        &self,
+        Backend {
+            id,
+            policy,
+            spans_clusters,
+            hints,
+            ..
+        }: &Backend,
+    ) -> Option<LocalityOrder> {
+        let import = if *spans_clusters {
+            self.clusterset.imports.get(&id.port)
+        } else {
+            None
+        };
+        let needs_outliers =
+            self.settings.semantics.is_istio() && !spans_clusters && !policy.is_zone_aware;
         let (setting, keeps_priorities) = match &policy.locality {
-            Some(LocalityLb::Failover { .. }) if needs_outliers && policy.outliers.is_none() => return None,
-            Some(setting) if *setting != LocalityLb::Disabled => {
-                (setting.clone(), import.is_some_and(|import| import.has_failover_policy))
+            Some(LocalityLb::Failover { .. }) if needs_outliers && policy.outliers.is_none() => {
+                return None;
             }
+            Some(setting) if *setting != LocalityLb::Disabled => (
+                setting.clone(),
+                import.is_some_and(|import| import.has_failover_policy),
+            ),
             // In Istio, outlier detection enables it.
             None if self.settings.semantics.is_istio()
                 && policy.outliers.is_some()
@@ -194,9 +299,12 @@ impl Context<'_> {
             cluster: self.clusterset.trust.cluster.clone(),
             localities: Arc::clone(&self.clusterset.localities),
             keeps_priorities,
-            impaired: import.map(|import| import.impaired.clone()).unwrap_or_default(),
+            impaired: import
+                .map(|import| import.impaired.clone())
+                .unwrap_or_default(),
             // The first priority of a local Service has only its own endpoints.
-            spills_over: id.domain == Domain::Clusterset && import.is_some_and(|import| import.spills_over),
+            spills_over: id.domain == Domain::Clusterset
+                && import.is_some_and(|import| import.spills_over),
         })
     }
 
@@ -208,7 +316,10 @@ impl Context<'_> {
         name: &str,
         subset: &Subset,
     ) -> Option<Endpoint> {
-        if subset.cluster().is_some_and(|cluster| endpoint.cluster.as_str() != cluster) {
+        if subset
+            .cluster()
+            .is_some_and(|cluster| endpoint.cluster.as_str() != cluster)
+        {
             return None;
         }
         if !subset.has_pod_labels() {
@@ -234,21 +345,36 @@ impl Context<'_> {
 
     /// A TCP route replaces the endpoints of its port, so a changed weight changes no listener. It overrides topology hints and localities.
     fn with_tcp_route(&self, mut backend: Backend, client: Client<'_>) -> Backend {
-        let BackendId { domain, port: ServicePortId { service, port }, subset, .. } = &backend.id;
-        let mut routes = self.routing.tcp.get(&(*domain, service.clone())).into_iter().flatten();
+        let BackendId {
+            domain,
+            port: ServicePortId { service, port },
+            subset,
+            ..
+        } = &backend.id;
+        let mut routes = self
+            .routing
+            .tcp
+            .get(&(*domain, service.clone()))
+            .into_iter()
+            .flatten();
         if subset.is_none()
             && matches!(backend.port.app, AppProtocol::Tcp | AppProtocol::Undeclared)
             && let Some(route) = routes.find(|route| route.applies(client, *port))
         {
             let destinations = route.rule.to.iter().filter_map(|(to, weight)| {
-                let id = self.catalog.resolve(to, Origin::Service(*domain, *port)).ok()?;
+                let id = self
+                    .catalog
+                    .resolve(to, Origin::Service(*domain, *port))
+                    .ok()?;
                 Some((self.backend(id, client, Caller::Sidecar)?.port, *weight))
             });
             let destinations: Vec<_> = destinations.collect();
             let timeouts = destinations.iter().map(|(port, _)| port.connect_timeout);
             backend.port.connect_timeout = timeouts.fold(backend.port.connect_timeout, Ord::max);
             backend.port.priorities = traffic_split(&destinations);
-            backend.has_gateway_target = backend.port.has_gateway_target(&self.clusterset.trust.cluster);
+            backend.has_gateway_target = backend
+                .port
+                .has_gateway_target(&self.clusterset.trust.cluster);
             backend.sources.push(route.source.clone());
             (backend.hints, backend.locality) = Default::default();
         }
@@ -258,17 +384,34 @@ impl Context<'_> {
 
 /// The endpoints of all destinations, with weights that give each destination its share.
 pub(crate) fn traffic_split(destinations: &[(PortEndpoints, u32)]) -> Arc<Vec<Priority>> {
-    let total: u64 = destinations.iter().map(|(_, weight)| u64::from(*weight)).sum();
+    let total: u64 = destinations
+        .iter()
+        .map(|(_, weight)| u64::from(*weight))
+        .sum();
     let mut merged = Vec::new();
     for (port, weight) in destinations.iter().filter(|(_, weight)| *weight > 0) {
         let share = TOTAL_WEIGHT * u64::from(*weight) / total;
-        merged.resize(merged.len().max(port.priorities.len()), Priority { endpoints: Vec::new() });
+        merged.resize(
+            merged.len().max(port.priorities.len()),
+            Priority {
+                endpoints: Vec::new(),
+            },
+        );
         for (merged, group) in merged.iter_mut().zip(port.priorities.iter()) {
-            let sum: u64 = group.endpoints.iter().map(|endpoint| u64::from(endpoint.weight)).sum();
-            merged.endpoints.extend(group.endpoints.iter().map(|endpoint| {
-                let weight = share * u64::from(endpoint.weight) / sum.max(1);
-                Endpoint { weight: u32::try_from(weight.max(1)).unwrap_or(u32::MAX), ..endpoint.clone() }
-            }));
+            let sum: u64 = group
+                .endpoints
+                .iter()
+                .map(|endpoint| u64::from(endpoint.weight))
+                .sum();
+            merged
+                .endpoints
+                .extend(group.endpoints.iter().map(|endpoint| {
+                    let weight = share * u64::from(endpoint.weight) / sum.max(1);
+                    Endpoint {
+                        weight: u32::try_from(weight.max(1)).unwrap_or(u32::MAX),
+                        ..endpoint.clone()
+                    }
+                }));
         }
     }
     merged.into()

@@ -20,7 +20,11 @@ pub(crate) fn catalog(
     let local = mesh.services_with_ports().map(|(id, service)| {
         let entry = CatalogEntry {
             addresses: service.addresses.clone(),
-            tcp: service.ports.iter().map(|port| (port.port, port.app)).collect(),
+            tcp: service
+                .ports
+                .iter()
+                .map(|port| (port.port, port.app))
+                .collect(),
             udp: service.udp.iter().map(|port| port.port).collect(),
             sticky: service.sticky,
             ..CatalogEntry::default()
@@ -30,18 +34,33 @@ pub(crate) fn catalog(
     let mut services: BTreeMap<_, _> = local.collect();
     for (id, import) in imports {
         let port = &import.port;
-        let entry = services.entry((Domain::Clusterset, id.service.clone())).or_default();
+        let entry = services
+            .entry((Domain::Clusterset, id.service.clone()))
+            .or_default();
         entry.addresses.clone_from(&port.vip);
         entry.sticky = port.sticky;
         entry.spans_clusters = true;
         entry.tcp.insert(id.port, port.app);
     }
     for ((domain, id), entry) in &mut services {
-        add_rules(entry, &routing.destination_rules, &domain.host(id), &[&id.namespace]);
-        let is_imported =
-            |port: &_| imports.contains_key(&ServicePortId { service: id.clone(), port: *port });
+        add_rules(
+            entry,
+            &routing.destination_rules,
+            &domain.host(id),
+            &[&id.namespace],
+        );
+        let is_imported = |port: &_| {
+            imports.contains_key(&ServicePortId {
+                service: id.clone(),
+                port: *port,
+            })
+        };
         let is_balanced = || {
-            !entry.addresses.is_empty() && mesh.services.get(id).is_some_and(|service| !service.node_local)
+            !entry.addresses.is_empty()
+                && mesh
+                    .services
+                    .get(id)
+                    .is_some_and(|service| !service.node_local)
         };
         entry.spans_clusters |=
             settings.cluster_local_failover && is_balanced() && entry.tcp.keys().any(is_imported);
@@ -52,28 +71,57 @@ pub(crate) fn catalog(
         entry.tcp.extend(ports.map(|port| (port.number, port.app)));
         entry.hosts.clone_from(hosts);
         let owners: Vec<_> = hosts.iter().map(|host| &host.namespace).collect();
-        add_rules(entry, &routing.destination_rules, &Domain::External.host(id), &owners);
+        add_rules(
+            entry,
+            &routing.destination_rules,
+            &Domain::External.host(id),
+            &owners,
+        );
     }
     Catalog(services)
 }
 
 /// Adds the subsets of all clients. Only the rule for all clients sets the keys for consistent hashing that they have in common.
 /// There is no such rule if several ServiceEntries declare the host.
-fn add_rules(entry: &mut CatalogEntry, rules: &Arc<DestinationRules>, host: &str, owners: &[&Namespace]) {
-    let common = if let [owner] = owners { rules.select(host, owner, Client::UNKNOWN) } else { None };
-    for usable @ RuleEntry { rule, .. } in owners.iter().flat_map(|owner| rules.usable(host, owner)) {
+fn add_rules(
+    entry: &mut CatalogEntry,
+    rules: &Arc<DestinationRules>,
+    host: &str,
+    owners: &[&Namespace],
+) {
+    let common = if let [owner] = owners {
+        rules.select(host, owner, Client::UNKNOWN)
+    } else {
+        None
+    };
+    for usable @ RuleEntry { rule, .. } in owners.iter().flat_map(|owner| rules.usable(host, owner))
+    {
         entry.subsets.extend(rule.subsets.keys().cloned());
-        if rule.policies().all(|policy| policy.hash_key(false).is_none()) {
+        if rule
+            .policies()
+            .all(|policy| policy.hash_key(false).is_none())
+        {
             continue;
         }
         if common.is_none_or(|common| !std::ptr::eq(common, usable)) {
             entry.client_hashing.get_or_insert_with(|| {
                 let (rules, hosts) = (Arc::clone(rules), entry.hosts.clone());
-                ClientHashing { rules, hosts, sticky: entry.sticky }.into()
+                ClientHashing {
+                    rules,
+                    hosts,
+                    sticky: entry.sticky,
+                }
+                .into()
             });
             continue;
         }
-        for (name, subset) in rule.subsets.iter().map(Some).chain([None]).map(Option::unzip) {
+        for (name, subset) in rule
+            .subsets
+            .iter()
+            .map(Some)
+            .chain([None])
+            .map(Option::unzip)
+        {
             for port in entry.tcp.keys() {
                 if let Some(key) = rule.policy_of(port.get(), subset).hash_key(false) {
                     entry.hash_keys.insert((*port, name.cloned()), key);

@@ -58,24 +58,39 @@ pub struct MeshObjects {
 impl MeshObjects {
     /// The pods of ingress and egress gateways.
     pub(crate) fn gateway_pods(&self) -> impl Iterator<Item = &Arc<MeshPod>> {
-        self.pods_without_sidecar.values().filter(|pod| pod.is_gateway())
+        self.pods_without_sidecar
+            .values()
+            .filter(|pod| pod.is_gateway())
     }
 
     /// The Services that are not of the type `ExternalName`.
-    pub(crate) fn services_with_ports(&self) -> impl Iterator<Item = (&ServiceId, &Arc<MeshService>)> {
-        self.services.iter().filter(|(_, service)| service.external_name.is_none())
+    pub(crate) fn services_with_ports(
+        &self,
+    ) -> impl Iterator<Item = (&ServiceId, &Arc<MeshService>)> {
+        self.services
+            .iter()
+            .filter(|(_, service)| service.external_name.is_none())
     }
 
     /// The Services in files. An invalid one has no ports.
     pub fn from_files(objects: &LocalObjects) -> Self {
         let services = objects.services.iter().filter_map(|(id, service)| {
             let spec = service.spec.as_ref()?;
-            let addresses = spec.cluster_ip.iter().filter_map(|address| address.parse().ok()).collect();
+            let addresses = spec
+                .cluster_ip
+                .iter()
+                .filter_map(|address| address.parse().ok())
+                .collect();
             let slices = objects.slices.get(id).cloned().unwrap_or_default();
-            let service = MeshService::new(service, addresses, &slices).transpose()?.unwrap_or_default();
+            let service = MeshService::new(service, addresses, &slices)
+                .transpose()?
+                .unwrap_or_default();
             Some((id.clone(), Arc::new(service)))
         });
-        Self { services: services.collect(), ..Self::default() }
+        Self {
+            services: services.collect(),
+            ..Self::default()
+        }
     }
 }
 
@@ -109,7 +124,10 @@ impl MeshPod {
     /// Whether it belongs to an ingress or egress gateway.
     pub(crate) fn is_gateway(&self) -> bool {
         self.gateway.is_some()
-            || self.labels.get(MANAGED_LABEL.0).is_some_and(|manager| manager == MANAGED_LABEL.1)
+            || self
+                .labels
+                .get(MANAGED_LABEL.0)
+                .is_some_and(|manager| manager == MANAGED_LABEL.1)
     }
 }
 
@@ -174,13 +192,29 @@ impl MeshService {
         addresses: Vec<IpAddr>,
         slices: &Slices,
     ) -> Result<Option<Self>, InvalidExport> {
-        let Some(spec) = service.spec.as_ref() else { return Ok(None) };
+        let Some(spec) = service.spec.as_ref() else {
+            return Ok(None);
+        };
         if spec.type_.as_deref() == Some("ExternalName") {
-            let host = spec.external_name.as_deref().unwrap_or_default().trim_end_matches('.').to_owned();
-            let ports =
-                spec.ports.iter().flatten().filter_map(|port| NonZeroU16::new(port.port.try_into().ok()?));
-            let external_name = Some(ExternalName { host, ports: ports.collect() });
-            return Ok(Some(Self { external_name, ..Self::default() }));
+            let host = spec
+                .external_name
+                .as_deref()
+                .unwrap_or_default()
+                .trim_end_matches('.')
+                .to_owned();
+            let ports = spec
+                .ports
+                .iter()
+                .flatten()
+                .filter_map(|port| NonZeroU16::new(port.port.try_into().ok()?));
+            let external_name = Some(ExternalName {
+                host,
+                ports: ports.collect(),
+            });
+            return Ok(Some(Self {
+                external_name,
+                ..Self::default()
+            }));
         }
         let all = cluster_ip_ports(spec)?;
         let ports = |protocol: Protocol| -> Result<Vec<MeshPort>, InvalidExport> {
@@ -199,17 +233,27 @@ impl MeshService {
                 app: port.application_protocol(),
                 endpoints: addresses(port.port, true),
                 unready: addresses(port.port, false),
-                zones: backends.iter().filter_map(|it| Some((it.address.ip(), it.zone.clone()?))).collect(),
+                zones: backends
+                    .iter()
+                    .filter_map(|it| Some((it.address.ip(), it.zone.clone()?)))
+                    .collect(),
             };
             Ok(ports.map(port).collect())
         };
         let has_udp = all.iter().any(|port| port.protocol == Protocol::Udp);
-        let udp = if has_udp { ports(Protocol::Udp)? } else { Vec::new() };
+        let udp = if has_udp {
+            ports(Protocol::Udp)?
+        } else {
+            Vec::new()
+        };
         let ports = ports(Protocol::Tcp)?;
         let sticky = spec.session_affinity.as_deref() == Some("ClientIP");
         let node_local = spec.internal_traffic_policy.as_deref() == Some("Local");
         let is_grpc_web = |port: &&ServicePort| {
-            let declared = port.app_protocol.as_deref().or_else(|| port.name.as_ref().map(PortName::as_str));
+            let declared = port
+                .app_protocol
+                .as_deref()
+                .or_else(|| port.name.as_ref().map(PortName::as_str));
             port.protocol == Protocol::Tcp
                 && declared.is_some_and(|name| name.to_ascii_lowercase().starts_with("grpc-web"))
         };
@@ -221,7 +265,11 @@ impl MeshService {
             sticky,
             node_local,
             hints: topology::hints(slices),
-            grpc_web: all.iter().filter(is_grpc_web).map(|port| port.port).collect(),
+            grpc_web: all
+                .iter()
+                .filter(is_grpc_web)
+                .map(|port| port.port)
+                .collect(),
             selector: spec.selector.clone().unwrap_or_default(),
             waypoint_labels: waypoint_labels(&service.metadata),
             external_name: None,

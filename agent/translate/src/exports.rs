@@ -38,15 +38,25 @@ impl Translator {
         lister: &mut EndpointLister,
         input: ExportInput<'_>,
     ) {
-        let ExportInput { facts, objects, mesh, shared_policies } = input;
+        let ExportInput {
+            facts,
+            objects,
+            mesh,
+            shared_policies,
+        } = input;
         let policies = self.security_policies(objects, shared_policies, &facts.trust_domain);
         let mut workloads = Arc::default();
         if let Some(mesh) = mesh {
             workloads = self.workloads(objects, mesh, &facts.trust_domain);
-            for (id, first) in
-                mesh.ignored_endpoints.iter().filter(|(id, _)| objects.exports.contains_key(id))
+            for (id, first) in mesh
+                .ignored_endpoints
+                .iter()
+                .filter(|(id, _)| objects.exports.contains_key(id))
             {
-                warn(view.warnings.entry(id.clone()).or_default(), &ignored_endpoints_message(*first));
+                warn(
+                    view.warnings.entry(id.clone()).or_default(),
+                    &ignored_endpoints_message(*first),
+                );
             }
             if self.settings.semantics.is_istio() {
                 lister.open_to_waypoints = waypoints::open_exports(view, &policies, &workloads);
@@ -54,7 +64,9 @@ impl Translator {
             lister.apply(view, &facts.trust_domain, &workloads);
             let rules = self
                 .export_rules
-                .get(objects.destination_rules.clone(), |rules| destination_rules(rules, &self.settings));
+                .get(objects.destination_rules.clone(), |rules| {
+                    destination_rules(rules, &self.settings)
+                });
             add_subsets(view, &rules, &workloads);
         }
         share_policies(view, objects);
@@ -76,16 +88,32 @@ fn warn(warnings: &mut String, warning: &str) {
 /// Clients of other clusters that have no endpoint list name a subset in the SNI.
 fn add_subsets(view: &mut LocalView, rules: &DestinationRules, workloads: &Workloads) {
     for (id, own) in &mut view.exports {
-        let rule_in = |domain: Domain| rules.select(&domain.host(id), &id.namespace, Client::UNKNOWN);
-        let Some(entry) = rule_in(Domain::Clusterset).or_else(|| rule_in(Domain::Cluster)) else { continue };
+        let rule_in =
+            |domain: Domain| rules.select(&domain.host(id), &id.namespace, Client::UNKNOWN);
+        let Some(entry) = rule_in(Domain::Clusterset).or_else(|| rule_in(Domain::Cluster)) else {
+            continue;
+        };
         let addresses = |subset: &Subset| {
-            let ready = own.backends.iter().filter(|backend| backend.ready).map(|backend| backend.address);
+            let ready = own
+                .backends
+                .iter()
+                .filter(|backend| backend.ready)
+                .map(|backend| backend.address);
             ready
-                .filter(|address| workloads.at(address.ip()).is_some_and(|pod| subset.selects(&pod.labels)))
+                .filter(|address| {
+                    workloads
+                        .at(address.ip())
+                        .is_some_and(|pod| subset.selects(&pod.labels))
+                })
                 .collect()
         };
-        let of_pods = entry.rule.subsets.iter().filter(|(_, subset)| subset.has_pod_labels());
-        Arc::make_mut(own).subsets =
-            of_pods.map(|(name, subset)| (name.to_ascii_lowercase(), addresses(subset))).collect();
+        let of_pods = entry
+            .rule
+            .subsets
+            .iter()
+            .filter(|(_, subset)| subset.has_pod_labels());
+        Arc::make_mut(own).subsets = of_pods
+            .map(|(name, subset)| (name.to_ascii_lowercase(), addresses(subset)))
+            .collect();
     }
 }

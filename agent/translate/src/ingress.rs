@@ -131,9 +131,19 @@ struct IngressPlanner<'a> {
 }
 
 /// The Gateways whose class belongs to this controller.
-pub(crate) fn owned_gateways(objects: &LocalObjects) -> impl Iterator<Item = (&ObjectKey, &Arc<Gateway>)> {
-    let is_own = |class: &str| objects.gateway_classes.keys().any(|key| *key.name == *class);
-    objects.gateways.iter().filter(move |(_, gateway)| is_own(&gateway.spec.gateway_class_name))
+pub(crate) fn owned_gateways(
+    objects: &LocalObjects,
+) -> impl Iterator<Item = (&ObjectKey, &Arc<Gateway>)> {
+    let is_own = |class: &str| {
+        objects
+            .gateway_classes
+            .keys()
+            .any(|key| *key.name == *class)
+    };
+    objects
+        .gateways
+        .iter()
+        .filter(move |(_, gateway)| is_own(&gateway.spec.gateway_class_name))
 }
 
 pub(crate) fn is_waypoint(gateway: &Gateway) -> bool {
@@ -161,9 +171,14 @@ pub fn relevant(objects: &LocalObjects) -> LocalObjects {
 
 /// The objects that [`plan`] uses if ingress gateways are disabled.
 pub(crate) fn only_waypoints(objects: &LocalObjects) -> LocalObjects {
-    let classes = objects.gateway_classes.iter().filter(|(key, _)| WAYPOINT_CLASSES.contains(&&*key.name));
+    let classes = objects
+        .gateway_classes
+        .iter()
+        .filter(|(key, _)| WAYPOINT_CLASSES.contains(&&*key.name));
     LocalObjects {
-        gateway_classes: classes.map(|(key, class)| (key.clone(), Arc::clone(class))).collect(),
+        gateway_classes: classes
+            .map(|(key, class)| (key.clone(), Arc::clone(class)))
+            .collect(),
         gateways: objects.gateways.clone(),
         http_routes: objects.http_routes.clone(),
         grpc_routes: objects.grpc_routes.clone(),
@@ -174,18 +189,35 @@ pub(crate) fn only_waypoints(objects: &LocalObjects) -> LocalObjects {
 
 /// Plans all Gateways.
 pub fn plan(input: Input<'_>) -> Ingresses {
-    let Input { objects, namespaces, ports, contents, states, exposure, global_hosts } = input;
+    let Input {
+        objects,
+        namespaces,
+        ports,
+        contents,
+        states,
+        exposure,
+        global_hosts,
+    } = input;
     let planner = IngressPlanner {
         grants: Grants(&objects.reference_grants),
         backends: BackendPolicies::new(objects, ports, contents),
         contents,
-        namespaces: namespaces.iter().map(|(name, labels)| (name.as_str(), labels)).collect(),
+        namespaces: namespaces
+            .iter()
+            .map(|(name, labels)| (name.as_str(), labels))
+            .collect(),
     };
     let routes = attachment::routes(objects);
     let mut planned = Ingresses::default();
     for route in &routes {
         let refs = planner.check_destinations(route);
-        planned.routes.insert(route.key.clone(), RouteResult { accepted: Vec::new(), refs });
+        planned.routes.insert(
+            route.key.clone(),
+            RouteResult {
+                accepted: Vec::new(),
+                refs,
+            },
+        );
     }
     for (key, gateway) in owned_gateways(objects) {
         let sets = planner.listener_sets(objects, (key, gateway));
@@ -211,11 +243,16 @@ pub fn plan(input: Input<'_>) -> Ingresses {
             }
         }
         // A new leader has not seen the Envoys yet. It must not remove the addresses from the status.
-        let state =
-            &states.get(key).cloned().unwrap_or_else(|| EnvoyState::from_status(&gateway.state.status));
-        planned.global.extend(GlobalGateway::new((key, gateway), &listeners, global_hosts));
+        let state = &states
+            .get(key)
+            .cloned()
+            .unwrap_or_else(|| EnvoyState::from_status(&gateway.state.status));
+        planned
+            .global
+            .extend(GlobalGateway::new((key, gateway), &listeners, global_hosts));
         let (certificate, refs) = planner.client_certificate((key, gateway));
-        let (pods, topology, parameters) = deployment::of_gateway((key, gateway), contents, exposure);
+        let (pods, topology, parameters) =
+            deployment::of_gateway((key, gateway), contents, exposure);
         planned.statuses.extend(status::of_gateway(
             (key, gateway),
             [&parameters, &refs],
@@ -223,19 +260,33 @@ pub fn plan(input: Input<'_>) -> Ingresses {
             &listeners,
             state,
         ));
-        let ingress = Ingress { topology, ..planner.ingress(certificate, &listeners) };
+        let ingress = Ingress {
+            topology,
+            ..planner.ingress(certificate, &listeners)
+        };
         let attached = listeners.iter().flat_map(|listener| &listener.routes);
         let services = attached.flat_map(|attached| build::destinations(&attached.route.rules));
         let services: BTreeSet<_> = services.map(|to| to.service.id.clone()).collect();
-        let policies =
-            planner.backends.results.iter().filter(|(_, policy)| !policy.services.is_disjoint(&services));
+        let policies = planner
+            .backends
+            .results
+            .iter()
+            .filter(|(_, policy)| !policy.services.is_disjoint(&services));
         let sources = std::iter::once((&Gateway::RESOURCE, key.clone()))
-            .chain(allowed.iter().map(|(key, _)| (&ListenerSet::RESOURCE, (*key).clone())))
+            .chain(
+                allowed
+                    .iter()
+                    .map(|(key, _)| (&ListenerSet::RESOURCE, (*key).clone())),
+            )
             .chain(policies.map(|(key, _)| (&BackendTlsPolicy::RESOURCE, key.clone())))
             .collect();
         let target = GatewayTarget::new(&key.name, pods.labels.clone());
-        let mut gateway =
-            PlannedGateway { services, sources, ..PlannedGateway::managed(pods, target) }.with(ingress);
+        let mut gateway = PlannedGateway {
+            services,
+            sources,
+            ..PlannedGateway::managed(pods, target)
+        }
+        .with(ingress);
         if parameters.is_err() {
             gateway.pods = None;
         }
@@ -250,7 +301,10 @@ pub fn plan(input: Input<'_>) -> Ingresses {
         }
     }
     for (key, class) in &objects.gateway_classes {
-        planned.statuses.insert((&GatewayClass::RESOURCE, key.clone()), status::of_class(class));
+        planned.statuses.insert(
+            (&GatewayClass::RESOURCE, key.clone()),
+            status::of_class(class),
+        );
     }
     global::assign_hosts(&mut planned);
     planned
@@ -267,12 +321,24 @@ impl<'a> IngressPlanner<'a> {
             let (kind, parent) = attachment::owner(&set.spec.parent_ref, &own.namespace);
             kind == "Gateway" && parent == *key
         };
-        let mut sets: Vec<_> = objects.listener_sets.iter().filter(is_for_gateway).collect();
+        let mut sets: Vec<_> = objects
+            .listener_sets
+            .iter()
+            .filter(is_for_gateway)
+            .collect();
         sets.sort_by_key(|(key, set)| (&set.state.created, *key));
         let namespaces = gateway.spec.allowed_listeners.namespaces.as_ref();
-        let is_allowed =
-            |own: &ObjectKey| self.selects(namespaces, NamespacesFrom::None, &key.namespace, &own.namespace);
-        sets.into_iter().map(|(key, set)| (key, set, is_allowed(key))).collect()
+        let is_allowed = |own: &ObjectKey| {
+            self.selects(
+                namespaces,
+                NamespacesFrom::None,
+                &key.namespace,
+                &own.namespace,
+            )
+        };
+        sets.into_iter()
+            .map(|(key, set)| (key, set, is_allowed(key)))
+            .collect()
     }
 }
 

@@ -16,8 +16,8 @@ use std::sync::Arc;
 
 use agent_objects::{LocalObjects, Table};
 use agent_policy::{
-    DestinationRule, DestinationRules, Domain, RouteKind, Routing, RuleEntry, ServiceRef, ServiceRoutes,
-    Source,
+    DestinationRule, DestinationRules, Domain, RouteKind, Routing, RuleEntry, ServiceRef,
+    ServiceRoutes, Source,
 };
 use federation_model::ServiceId;
 
@@ -46,9 +46,15 @@ pub(crate) fn routing_resources(objects: &LocalObjects) -> LocalObjects {
 }
 
 /// The rules of all resources.
-pub(crate) fn routing(objects: &LocalObjects, hosts: &RouteHosts, settings: &MeshSettings) -> Routing {
-    let for_sidecars =
-        objects.virtual_services.iter().filter(|(_, service)| !service.routes.parents.is_empty());
+pub(crate) fn routing(
+    objects: &LocalObjects,
+    hosts: &RouteHosts,
+    settings: &MeshSettings,
+) -> Routing {
+    let for_sidecars = objects
+        .virtual_services
+        .iter()
+        .filter(|(_, service)| !service.routes.parents.is_empty());
     let virtual_services: Vec<_> = for_sidecars
         .map(|(key, service)| {
             let routes = with_delegates(key, service, &objects.virtual_services).into_owned();
@@ -56,7 +62,10 @@ pub(crate) fn routing(objects: &LocalObjects, hosts: &RouteHosts, settings: &Mes
         })
         .collect();
     let mut rules = destination_rules(&objects.destination_rules, settings);
-    for stream in virtual_services.iter().flat_map(|resource| &resource.streams) {
+    for stream in virtual_services
+        .iter()
+        .flat_map(|resource| &resource.streams)
+    {
         rules.distinguish(&stream.rule.client.labels);
     }
     let mut routing = Routing {
@@ -66,8 +75,14 @@ pub(crate) fn routing(objects: &LocalObjects, hosts: &RouteHosts, settings: &Mes
         sidecars: service_entries::sidecars(objects, settings),
         ..Routing::default()
     };
-    let http = objects.http_routes.iter().map(|(key, route)| (RouteKind::Http, key, &route.routes));
-    let grpc = objects.grpc_routes.iter().map(|(key, route)| (RouteKind::Grpc, key, &route.routes));
+    let http = objects
+        .http_routes
+        .iter()
+        .map(|(key, route)| (RouteKind::Http, key, &route.routes));
+    let grpc = objects
+        .grpc_routes
+        .iter()
+        .map(|(key, route)| (RouteKind::Grpc, key, &route.routes));
     let routes = http.chain(grpc).map(|(kind, key, routes)| Attached {
         key,
         kind,
@@ -82,22 +97,36 @@ pub(crate) fn routing(objects: &LocalObjects, hosts: &RouteHosts, settings: &Mes
             for domain in domains(&parent.service) {
                 let ports = parent.port.map(|port| BTreeSet::from([port]));
                 attach(
-                    by_service.entry((domain, parent.service.id.clone())).or_default(),
-                    Attached { ports, ..resource.clone() },
+                    by_service
+                        .entry((domain, parent.service.id.clone()))
+                        .or_default(),
+                    Attached {
+                        ports,
+                        ..resource.clone()
+                    },
                 );
             }
-            let Some(wildcard) = parent.service.service_wildcard() else { continue };
+            let Some(wildcard) = parent.service.service_wildcard() else {
+                continue;
+            };
             for service in hosts.covered.get(&wildcard).into_iter().flatten() {
-                let covering =
-                    Attached { wildcard: Some(Reverse(wildcard.as_str().len())), ..resource.clone() };
+                let covering = Attached {
+                    wildcard: Some(Reverse(wildcard.as_str().len())),
+                    ..resource.clone()
+                };
                 attach(by_service.entry(service.clone()).or_default(), covering);
             }
         }
     }
     for (service, resources) in by_service {
         let owner = service.1.namespace.as_str();
-        routing.http.insert(service.clone(), scope::http(&resources, owner, settings));
-        routing.tcp.insert(service.clone(), scope::service_streams(&resources, owner, settings));
+        routing
+            .http
+            .insert(service.clone(), scope::http(&resources, owner, settings));
+        routing.tcp.insert(
+            service.clone(),
+            scope::service_streams(&resources, owner, settings),
+        );
     }
     routing.tcp.retain(|_, rules| !rules.is_empty());
     routing
@@ -113,10 +142,19 @@ fn alias_routes(
     for resource in virtual_services {
         let names = || resource.routes.parents.iter().map(|parent| &parent.service);
         for (name, alias) in names().filter_map(|name| Some((name, hosts.aliases.get(name)?))) {
-            let Some((domain, id)) = alias.service() else { continue };
-            if !names().any(|other| other.id == id && other.domain.is_none_or(|own| own == domain)) {
+            let Some((domain, id)) = alias.service() else {
+                continue;
+            };
+            if !names().any(|other| other.id == id && other.domain.is_none_or(|own| own == domain))
+            {
                 let of_alias = by_alias.entry(((domain, id), name.id.clone())).or_default();
-                attach(of_alias, Attached { ports: Some(alias.route_ports()), ..resource.clone() });
+                attach(
+                    of_alias,
+                    Attached {
+                        ports: Some(alias.route_ports()),
+                        ..resource.clone()
+                    },
+                );
             }
         }
     }
@@ -129,7 +167,10 @@ fn alias_routes(
 }
 
 /// Indexes the DestinationRules.
-pub fn destination_rules(rules: &Table<DestinationRule>, settings: &MeshSettings) -> DestinationRules {
+pub fn destination_rules(
+    rules: &Table<DestinationRule>,
+    settings: &MeshSettings,
+) -> DestinationRules {
     let entries = rules.iter().filter_map(|(key, rule)| {
         Some(RuleEntry {
             namespace: key.namespace.parse().ok()?,
@@ -143,10 +184,18 @@ pub fn destination_rules(rules: &Table<DestinationRule>, settings: &MeshSettings
 
 /// A resource can name a service several times, with different ports.
 fn attach<'a>(of_service: &mut Vec<Attached<'a>>, resource: Attached<'a>) {
-    match of_service.last_mut().filter(|last| Arc::ptr_eq(&last.routes, &resource.routes)) {
-        Some(Attached { ports, wildcard, .. }) => {
+    match of_service
+        .last_mut()
+        .filter(|last| Arc::ptr_eq(&last.routes, &resource.routes))
+    {
+        Some(Attached {
+            ports, wildcard, ..
+        }) => {
             *wildcard = resource.wildcard.min(*wildcard);
-            *ports = ports.take().zip(resource.ports).map(|(ports, port)| &ports | &port);
+            *ports = ports
+                .take()
+                .zip(resource.ports)
+                .map(|(ports, port)| &ports | &port);
         }
         None => of_service.push(resource),
     }
@@ -155,5 +204,7 @@ fn attach<'a>(of_service: &mut Vec<Attached<'a>>, resource: Attached<'a>) {
 /// The domains of the clusterset in which a resource means the service.
 pub(crate) fn domains(service: &ServiceRef) -> impl Iterator<Item = Domain> {
     let domain = service.domain;
-    [Domain::Cluster, Domain::Clusterset].into_iter().filter(move |one| domain.is_none_or(|own| own == *one))
+    [Domain::Cluster, Domain::Clusterset]
+        .into_iter()
+        .filter(move |one| domain.is_none_or(|own| own == *one))
 }

@@ -35,14 +35,25 @@ pub(crate) fn may_use_secret(user: SecretUser<'_>, secret: &ObjectKey) -> bool {
     let (owner, name) = (&*secret.namespace, &*secret.name);
     let (namespace, proxy, settings, is_permitted) = match user {
         SecretUser::GatewayApi { from, grants } => return grants.allow(from, SECRET, owner, name),
-        SecretUser::IstioGateway { namespace, proxy, grants, settings } => {
-            let from = Referrer { kind: IstioGateway::RESOURCE.kind, namespace };
-            let is_granted = grants.allow_group(IstioGateway::RESOURCE.group, from, SECRET, owner, name);
+        SecretUser::IstioGateway {
+            namespace,
+            proxy,
+            grants,
+            settings,
+        } => {
+            let from = Referrer {
+                kind: IstioGateway::RESOURCE.kind,
+                namespace,
+            };
+            let is_granted =
+                grants.allow_group(IstioGateway::RESOURCE.group, from, SECRET, owner, name);
             (namespace, proxy, settings, is_granted)
         }
-        SecretUser::DestinationRule { namespace, proxy, settings } => {
-            (namespace, proxy, settings, settings.is_root(namespace))
-        }
+        SecretUser::DestinationRule {
+            namespace,
+            proxy,
+            settings,
+        } => (namespace, proxy, settings, settings.is_root(namespace)),
     };
     if owner == namespace {
         // A selector or a host can match the proxies of any namespace, whose owners can read the key.
@@ -90,12 +101,27 @@ mod tests {
             ("team", "shop", "shop", [false, false, true, true]),
             ("root", "shop", "shop", [false, true, true, true]),
         ] {
-            let secret = ObjectKey { namespace: owner.into(), name: "tls".into() };
+            let secret = ObjectKey {
+                namespace: owner.into(),
+                name: "tls".into(),
+            };
             let allowed = [Semantics::Isthmus, Semantics::Istio].map(|semantics| {
-                let settings = &MeshSettings { semantics, root: parse("root"), ..MeshSettings::default() };
-                let gateway =
-                    SecretUser::IstioGateway { namespace, proxy, grants: Grants(&grants), settings };
-                let rule = SecretUser::DestinationRule { namespace, proxy, settings };
+                let settings = &MeshSettings {
+                    semantics,
+                    root: parse("root"),
+                    ..MeshSettings::default()
+                };
+                let gateway = SecretUser::IstioGateway {
+                    namespace,
+                    proxy,
+                    grants: Grants(&grants),
+                    settings,
+                };
+                let rule = SecretUser::DestinationRule {
+                    namespace,
+                    proxy,
+                    settings,
+                };
                 [gateway, rule].map(|user| may_use_secret(user, &secret))
             });
             assert_eq!(allowed.concat(), expected, "{namespace} {proxy} {owner}");

@@ -59,17 +59,25 @@ impl MeshSettings {
     /// Whether it is a root namespace. The system namespace always is one.
     pub(crate) fn is_root(&self, namespace: &str) -> bool {
         self.root.contains(namespace)
-            || self.ingress_namespace.as_ref().is_some_and(|system| system.as_str() == namespace)
+            || self
+                .ingress_namespace
+                .as_ref()
+                .is_some_and(|system| system.as_str() == namespace)
     }
 
     pub(crate) fn allows_envoy_filters(&self, namespace: &str) -> bool {
         self.root.contains(namespace)
-            || [namespace, "*"].iter().any(|name| self.envoy_filter_namespaces.contains(*name))
+            || [namespace, "*"]
+                .iter()
+                .any(|name| self.envoy_filter_namespaces.contains(*name))
     }
 }
 
 impl From<RootNamespaces> for MeshSettings {
     fn from(root: RootNamespaces) -> Self {
-        Self { root, ..Self::default() }
+        Self {
+            root,
+            ..Self::default()
+        }
     }
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use agent_ir::memo::{Memo, MemoTable};
 use agent_ir::{
-    AmbientNodes, BackendId, Backends, Catalog, ClientBackends, Clusterset, ExternalPort, Ir, RouteTable,
-    Routes, Workloads,
+    AmbientNodes, BackendId, Backends, Catalog, ClientBackends, Clusterset, ExternalPort, Ir,
+    RouteTable, Routes, Workloads,
 };
 use agent_objects::{LocalObjects, ObjectKey, PeerAuthentication, Table};
 use agent_policy::envoy_filter::{EnvoyFilter, EnvoyFilters};
@@ -103,11 +103,21 @@ pub struct Translator {
 type ByService<T> = BTreeMap<(Domain, ServiceId), T>;
 /// Local and imported services.
 type Services = (Arc<MeshObjects>, Arc<Clusterset>);
-type BackendInput =
-    (Services, Arc<Workloads>, Arc<Catalog>, Arc<DestinationRules>, ByService<Vec<StreamRule>>, HeadlessPods);
+type BackendInput = (
+    Services,
+    Arc<Workloads>,
+    Arc<Catalog>,
+    Arc<DestinationRules>,
+    ByService<Vec<StreamRule>>,
+    HeadlessPods,
+);
 /// The routes of a service and of its aliases, its key for consistent hashing, and all services.
-type RouteInput =
-    (Vec<ServiceRoutes>, BTreeMap<ServiceId, Vec<ServiceRoutes>>, Option<HashKey>, Arc<Catalog>);
+type RouteInput = (
+    Vec<ServiceRoutes>,
+    BTreeMap<ServiceId, Vec<ServiceRoutes>>,
+    Option<HashKey>,
+    Arc<Catalog>,
+);
 type ExternalInput = (Arc<Catalog>, Arc<Routing>, Arc<Workloads>);
 
 /// The results of the first steps, which the later ones read.
@@ -125,24 +135,46 @@ pub(crate) struct Context<'a> {
 impl Translator {
     /// A translator for one cluster.
     pub fn new(settings: MeshSettings) -> Self {
-        Self { settings: settings.into(), ..Self::default() }
+        Self {
+            settings: settings.into(),
+            ..Self::default()
+        }
     }
 
     /// Translates all resources.
     pub fn translate(&mut self, input: Input<'_>) -> Translation {
-        let Input { objects, mesh, clusterset, contents, .. } = input;
+        let Input {
+            objects,
+            mesh,
+            clusterset,
+            contents,
+            ..
+        } = input;
         let (settings, trust) = (&Arc::clone(&self.settings), &clusterset.trust);
-        let (objects, findings) = self.admission.admit(objects, mesh, &clusterset.imports, settings);
-        let (objects, input) = (&*objects, Input { objects: &objects, ..input });
+        let (objects, findings) =
+            self.admission
+                .admit(objects, mesh, &clusterset.imports, settings);
+        let (objects, input) = (
+            &*objects,
+            Input {
+                objects: &objects,
+                ..input
+            },
+        );
         let hosts = RouteHosts::new(objects, mesh, &clusterset.imports, settings.semantics);
         let key = (routing_resources(objects), hosts);
-        let routing = self.routing.get(key, |(objects, hosts)| routing(objects, hosts, settings));
+        let routing = self
+            .routing
+            .get(key, |(objects, hosts)| routing(objects, hosts, settings));
         let workloads = self.workloads(objects, mesh, &trust.trust_domain);
         let key = (mesh.clone(), workloads.clone(), trust.cluster.clone());
-        let local_ports =
-            self.local_ports.get(key, |(mesh, all, cluster)| workloads::local_ports(mesh, all, cluster));
+        let local_ports = self.local_ports.get(key, |(mesh, all, cluster)| {
+            workloads::local_ports(mesh, all, cluster)
+        });
         let key = ((mesh.clone(), clusterset.clone()), routing.clone());
-        let catalog = self.catalog.get(key, |_| catalog(mesh, &clusterset.imports, &routing, settings));
+        let catalog = self.catalog.get(key, |_| {
+            catalog(mesh, &clusterset.imports, &routing, settings)
+        });
         let context = Context {
             mesh,
             clusterset,
@@ -157,7 +189,8 @@ impl Translator {
         let scoped = self.scoped_tables(&context, objects);
         let (mut references, planned) = self.gateways.plan(input, settings);
         let waypoints = context.waypoints(objects);
-        let (policies, over_quota) = self.effective_policies(input, &workloads, &planned, &waypoints);
+        let (policies, over_quota) =
+            self.effective_policies(input, &workloads, &planned, &waypoints);
         let ingresses = context.ingress_gateways(&planned, &scoped.external, &policies);
         let secrets = client_tls::used_secrets(&scoped.client_backends, ingresses.values());
         if settings.may_read_secrets() {
@@ -169,9 +202,9 @@ impl Translator {
             has_mesh: true,
             scoped: scoped.into(),
             pod_exports: workloads::pod_exports(mesh, clusterset),
-            nodes: self
-                .nodes
-                .get(workloads.clone(), |all| workloads::ambient_nodes(all, settings.ambient.as_ref())),
+            nodes: self.nodes.get(workloads.clone(), |all| {
+                workloads::ambient_nodes(all, settings.ambient.as_ref())
+            }),
             waypoints: waypoints.into(),
             ingresses,
             authorizers: self.authorizers(&catalog).into(),
@@ -199,9 +232,18 @@ impl Translator {
     ) -> Arc<Workloads> {
         let last = self.workloads.last().cloned().unwrap_or_default();
         self.workloads.get(
-            (mesh.clone(), objects.peer_authentications.clone(), domain.clone()),
+            (
+                mesh.clone(),
+                objects.peer_authentications.clone(),
+                domain.clone(),
+            ),
             |(_, policies, _)| {
-                workloads::workloads(mesh, &PeerPolicies::new(policies, &self.settings.root), domain, &last)
+                workloads::workloads(
+                    mesh,
+                    &PeerPolicies::new(policies, &self.settings.root),
+                    domain,
+                    &last,
+                )
             },
         )
     }
@@ -209,7 +251,9 @@ impl Translator {
     fn authorizers(&self, catalog: &Catalog) -> BTreeMap<String, BackendId> {
         let providers = self.settings.authorizers.iter();
         providers
-            .filter_map(|(name, provider)| Some((name.clone(), catalog.provider(&provider.service)?)))
+            .filter_map(|(name, provider)| {
+                Some((name.clone(), catalog.provider(&provider.service)?))
+            })
             .collect()
     }
 }

@@ -38,13 +38,22 @@ pub(crate) fn workloads(
     for (id, service) in &mesh.services {
         for port in &service.ports {
             for endpoint in port.endpoints.iter().chain(&port.unready) {
-                served.entry(endpoint.ip()).or_default().push((id, port, endpoint.port()));
+                served
+                    .entry(endpoint.ip())
+                    .or_default()
+                    .push((id, port, endpoint.port()));
             }
         }
     }
-    let behind_sidecar = PortSet { by_default: true, exceptions: PLAINTEXT_PORTS.into() };
-    let others =
-        mesh.pods.iter().chain(&mesh.pods_without_sidecar).filter(|(key, _)| !mesh.ambient.contains_key(key));
+    let behind_sidecar = PortSet {
+        by_default: true,
+        exceptions: PLAINTEXT_PORTS.into(),
+    };
+    let others = mesh
+        .pods
+        .iter()
+        .chain(&mesh.pods_without_sidecar)
+        .filter(|(key, _)| !mesh.ambient.contains_key(key));
     let workloads = others.chain(&mesh.ambient).filter_map(|(key, pod)| {
         let mut workload = Workload {
             addresses: pod.addresses.clone(),
@@ -53,18 +62,29 @@ pub(crate) fn workloads(
             mode: mode(mesh, key, pod),
             topology: topology(mesh, pod),
             network: pod.network.clone(),
-            ..Workload::new(domain, &pod.namespace, Arc::clone(&key.name), &pod.service_account)?
+            ..Workload::new(
+                domain,
+                &pod.namespace,
+                Arc::clone(&key.name),
+                &pod.service_account,
+            )?
         };
         if workload.mode.has_proxy() || workload.mode.is_ambient() {
             policies.apply(&mut workload, &pod.inbound_ports);
             if workload.mode == DataPlaneMode::Sidecar {
                 workload.mtls_accepted = workload.mtls_accepted.and(&behind_sidecar);
             }
-            for &(id, port, target) in
-                pod.addresses.iter().filter_map(|address| served.get(address)).flatten()
+            for &(id, port, target) in pod
+                .addresses
+                .iter()
+                .filter_map(|address| served.get(address))
+                .flatten()
             {
                 add_service(&mut workload, id, port, target);
-                let is_grpc_web = mesh.services.get(id).is_some_and(|it| it.grpc_web.contains(&port.port));
+                let is_grpc_web = mesh
+                    .services
+                    .get(id)
+                    .is_some_and(|it| it.grpc_web.contains(&port.port));
                 if is_grpc_web && id.namespace == workload.namespace {
                     workload.grpc_web_ports.insert(target);
                 }
@@ -86,19 +106,33 @@ fn mode(mesh: &MeshObjects, key: &ObjectKey, pod: &MeshPod) -> DataPlaneMode {
 }
 
 fn topology(mesh: &MeshObjects, pod: &MeshPod) -> Vec<Topology> {
-    let Some(node) = &pod.node else { return Vec::new() };
-    let zone = mesh.zones.get(node.as_str()).map(|zone| Topology::Zone(zone.to_string()));
-    [Topology::Node(node.clone())].into_iter().chain(zone).collect()
+    let Some(node) = &pod.node else {
+        return Vec::new();
+    };
+    let zone = mesh
+        .zones
+        .get(node.as_str())
+        .map(|zone| Topology::Zone(zone.to_string()));
+    [Topology::Node(node.clone())]
+        .into_iter()
+        .chain(zone)
+        .collect()
 }
 
 /// Records that the port `target` of a workload is an endpoint of a Service.
 fn add_service(workload: &mut Workload, id: &ServiceId, port: &MeshPort, target: u16) {
-    workload.services.insert(ServicePortId { service: id.clone(), port: port.port });
+    workload.services.insert(ServicePortId {
+        service: id.clone(),
+        port: port.port,
+    });
     // A Service of another namespace must not decide which policies apply.
     if id.namespace != workload.namespace {
         return;
     }
-    workload.port_services.entry(target).or_insert_with(|| id.clone());
+    workload
+        .port_services
+        .entry(target)
+        .or_insert_with(|| id.clone());
     if port.port.get() == WEB_PORT {
         workload.web_ports.insert(target);
     }
@@ -114,14 +148,28 @@ fn add_service(workload: &mut Workload, id: &ServiceId, port: &MeshPort, target:
 }
 
 /// The endpoints of all TCP ports, for sidecars and node proxies.
-pub(crate) fn local_ports(mesh: &MeshObjects, workloads: &Workloads, cluster: &ClusterId) -> LocalPorts {
+pub(crate) fn local_ports(
+    mesh: &MeshObjects,
+    workloads: &Workloads,
+    cluster: &ClusterId,
+) -> LocalPorts {
     let mut ports = LocalPorts::new();
     for (id, service) in &mesh.services {
         for port in &service.ports {
             // All sidecars get the same endpoints, so kube-proxy selects those of the node. It needs the address of the Service.
-            let through = if service.node_local { service.addresses.first().copied() } else { None };
+            let through = if service.node_local {
+                service.addresses.first().copied()
+            } else {
+                None
+            };
             let endpoints = local_port(id, service, port, through, workloads, cluster);
-            ports.insert(ServicePortId { service: id.clone(), port: port.port }, endpoints);
+            ports.insert(
+                ServicePortId {
+                    service: id.clone(),
+                    port: port.port,
+                },
+                endpoints,
+            );
         }
     }
     ports
@@ -132,7 +180,13 @@ pub(crate) fn local_ports(mesh: &MeshObjects, workloads: &Workloads, cluster: &C
 pub(crate) fn local_port(
     id: &ServiceId,
     service: &MeshService,
-    MeshPort { port, app, endpoints, zones, .. }: &MeshPort,
+    MeshPort {
+        port,
+        app,
+        endpoints,
+        zones,
+        ..
+    }: &MeshPort,
     through: Option<IpAddr>,
     workloads: &Workloads,
     cluster: &ClusterId,
@@ -140,9 +194,20 @@ pub(crate) fn local_port(
     let host = Domain::Cluster.host(id);
     let endpoint = |address: SocketAddr| {
         let workload = workloads.at(address.ip()).cloned();
-        let identity = workload.as_ref().and_then(|pod| pod.mtls_identity(address.port())).cloned();
-        let endpoint = Endpoint::new(address, cluster.clone(), Via::sidecar(port.get(), &host, identity));
-        Endpoint { zone: zones.get(&address.ip()).cloned(), workload, ..endpoint }
+        let identity = workload
+            .as_ref()
+            .and_then(|pod| pod.mtls_identity(address.port()))
+            .cloned();
+        let endpoint = Endpoint::new(
+            address,
+            cluster.clone(),
+            Via::sidecar(port.get(), &host, identity),
+        );
+        Endpoint {
+            zone: zones.get(&address.ip()).cloned(),
+            workload,
+            ..endpoint
+        }
     };
     let endpoints = match through {
         Some(address) => vec![endpoint(SocketAddr::new(address, port.get()))],
@@ -161,7 +226,11 @@ pub(crate) fn pod_exports(
     clusterset: &Clusterset,
 ) -> BTreeMap<IpAddr, Vec<ServicePortId>> {
     let mut exports: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (id, export) in clusterset.exports.iter().filter(|(id, _)| !mesh.services.contains_key(&id.service)) {
+    for (id, export) in clusterset
+        .exports
+        .iter()
+        .filter(|(id, _)| !mesh.services.contains_key(&id.service))
+    {
         for endpoint in export.endpoints.iter() {
             exports.entry(endpoint.ip()).or_default().push(id.clone());
         }

@@ -30,11 +30,17 @@ impl MeshSender {
     /// Publishes an IR, unless it equals the current one.
     pub fn set(&self, ir: Arc<Ir>, sequence: u64, changed_at: Instant) {
         self.0.send_if_modified(|current| {
-            let is_new =
-                current.as_ref().is_none_or(|current| current.sequence != sequence || current.ir != ir);
+            let is_new = current
+                .as_ref()
+                .is_none_or(|current| current.sequence != sequence || current.ir != ir);
             if is_new {
                 let version = current.as_ref().map_or(1, |current| current.version + 1);
-                *current = Some(PublishedIr { version, sequence, ir, changed_at });
+                *current = Some(PublishedIr {
+                    version,
+                    sequence,
+                    ir,
+                    changed_at,
+                });
             }
             is_new
         });
@@ -74,7 +80,11 @@ impl ConfigSender {
             Some(current) => current.sequence + 1,
             None => 1,
         };
-        self.sender.set(Ir::without_mesh(clusterset.into(), &mut backends).into(), sequence, Instant::now());
+        self.sender.set(
+            Ir::without_mesh(clusterset.into(), &mut backends).into(),
+            sequence,
+            Instant::now(),
+        );
         sequence
     }
 }

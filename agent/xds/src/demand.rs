@@ -58,7 +58,12 @@ impl DemandMeter {
     /// Records the traffic of a proxy that counts calls when they start.
     pub fn record_traffic(&self, reporter: Reporter<'_>, report: &TrafficReport) {
         let services = report.by_service().into_iter();
-        self.record(reporter, &services.map(|(id, stats)| (id.clone(), stats.calls())).collect());
+        self.record(
+            reporter,
+            &services
+                .map(|(id, stats)| (id.clone(), stats.calls()))
+                .collect(),
+        );
     }
 
     /// Records the calls since the last report of a proxy.
@@ -78,20 +83,32 @@ impl DemandMeter {
 
 impl DemandEstimator {
     fn set_services<'a>(&mut self, services: impl IntoIterator<Item = &'a ServiceId>) {
-        let measured = take_turns(services.into_iter().map(|id| (&id.namespace, id))).take(MAX_DEMANDS);
+        let measured =
+            take_turns(services.into_iter().map(|id| (&id.namespace, id))).take(MAX_DEMANDS);
         let mut before = std::mem::take(&mut self.services);
-        self.services = measured.map(|id| (id.clone(), before.remove(id).unwrap_or_default())).collect();
+        self.services = measured
+            .map(|id| (id.clone(), before.remove(id).unwrap_or_default()))
+            .collect();
     }
 
     fn record(&mut self, reporter: Reporter<'_>, calls: &BTreeMap<ServiceId, u32>, now: Instant) {
-        let measured = calls.iter().filter(|(id, calls)| **calls > 0 && self.services.contains_key(*id));
-        self.rates.record(reporter, measured.map(|(id, calls)| (id, *calls)).collect(), now);
+        let measured = calls
+            .iter()
+            .filter(|(id, calls)| **calls > 0 && self.services.contains_key(*id));
+        self.rates.record(
+            reporter,
+            measured.map(|(id, calls)| (id, *calls)).collect(),
+            now,
+        );
     }
 
     fn sample(&mut self, now: Instant) -> Demands {
         let rates = self.rates.current(now);
         let add = |(id, average): (&ServiceId, &mut RateAverage)| {
-            (id.clone(), average.add(rates.get(id).copied().unwrap_or_default()))
+            (
+                id.clone(),
+                average.add(rates.get(id).copied().unwrap_or_default()),
+            )
         };
         self.services.iter_mut().map(add).collect()
     }

@@ -63,27 +63,48 @@ impl Encoder {
     /// The resources of an Envoy without its certificate, and before [`EnvoyState::customize`].
     pub fn encode(&mut self, ir: &Arc<Ir>, envoy: &mut EnvoyState) -> Snapshot {
         let (proxy, meta) = (envoy.node.proxy(ir), &envoy.node.meta);
-        let ipv6 = meta.pod_ips.as_ref().is_some_and(|addresses| addresses.contains(':'));
+        let ipv6 = meta
+            .pod_ips
+            .as_ref()
+            .is_some_and(|addresses| addresses.contains(':'));
         let mut snapshot = match proxy.role {
             Role::Sidecar(pod) => {
                 let topology = pod.map(|pod| pod.topology.as_slice()).unwrap_or_default();
                 let mut snapshot =
-                    self.outbound.build(ir, proxy.view(), topology, ipv6, &mut envoy.destinations);
-                self.inbound.add(proxy, pod, meta, ipv6, &mut envoy.has_late_chains, &mut snapshot);
+                    self.outbound
+                        .build(ir, proxy.view(), topology, ipv6, &mut envoy.destinations);
+                self.inbound.add(
+                    proxy,
+                    pod,
+                    meta,
+                    ipv6,
+                    &mut envoy.has_late_chains,
+                    &mut snapshot,
+                );
                 snapshot
             }
             // Without a Gateway, Envoy gets no listeners.
             Role::Ingress(None) => Snapshot::default(),
             Role::Ingress(Some((name, gateway))) => {
                 self.ingresses.retain(|name, _| ir.ingress(name).is_some());
-                self.ingresses.entry(name.clone()).or_default().build(ir, gateway, ipv6)
+                self.ingresses
+                    .entry(name.clone())
+                    .or_default()
+                    .build(ir, gateway, ipv6)
             }
             Role::Waypoint(key, waypoint) => {
-                self.waypoints.retain(|key, _| ir.waypoints.contains_key(key));
-                self.waypoints.entry(key.clone()).or_default().build(ir, &key.0, waypoint, ipv6)
+                self.waypoints
+                    .retain(|key, _| ir.waypoints.contains_key(key));
+                self.waypoints
+                    .entry(key.clone())
+                    .or_default()
+                    .build(ir, &key.0, waypoint, ipv6)
             }
             Role::Standalone(_) => {
-                self.standalone.entry(ir.has_mesh).or_default().build(ir, proxy.view(), meta)
+                self.standalone
+                    .entry(ir.has_mesh)
+                    .or_default()
+                    .build(ir, proxy.view(), meta)
             }
         };
         if ir.has_mesh {
@@ -91,7 +112,11 @@ impl Encoder {
         }
         let bundles = self.trust_bundles.get(Arc::clone(ir.trust()), |trust| {
             let secrets = secret::validation_contexts(trust).into_iter();
-            Resources::shared(secrets.map(|secret| (secret.name.clone(), Resource::new(&secret))).collect())
+            Resources::shared(
+                secrets
+                    .map(|secret| (secret.name.clone(), Resource::new(&secret)))
+                    .collect(),
+            )
         });
         snapshot.share(ResourceType::Secret, &bundles);
         snapshot.add(ResourceType::Cluster, crate::http::linger::CLUSTERS.clone());
@@ -102,7 +127,10 @@ impl Encoder {
 impl EnvoyState {
     /// Applies telemetry and EnvoyFilters to finished resources. It needs no [`Encoder`], so streams do this in parallel.
     pub fn customize(&mut self, ir: &Ir, snapshot: &mut Snapshot) {
-        let (proxy, plain) = (self.node.proxy(ir), snapshot.resources(ResourceType::Listener).clone());
+        let (proxy, plain) = (
+            self.node.proxy(ir),
+            snapshot.resources(ResourceType::Listener).clone(),
+        );
         if self.node.has_telemetry {
             self.telemetry.apply(proxy, &self.node, snapshot);
         }
@@ -116,13 +144,19 @@ impl EnvoyState {
 
     /// Records Envoy's reaction to its listeners, and returns whether they must change. `is_accepted` is unknown while a response is in
     /// flight.
-    pub fn acknowledge_listeners(&mut self, reaction: &Acknowledgement, is_accepted: Option<bool>) -> bool {
+    pub fn acknowledge_listeners(
+        &mut self,
+        reaction: &Acknowledgement,
+        is_accepted: Option<bool>,
+    ) -> bool {
         if let Acknowledgement::Nack { error, .. } = reaction
             && self.patches.reject(error)
         {
             return true;
         }
-        let Some(is_accepted) = is_accepted else { return false };
+        let Some(is_accepted) = is_accepted else {
+            return false;
+        };
         self.telemetry.history.acknowledge(is_accepted) | (is_accepted && self.patches.accept())
     }
 

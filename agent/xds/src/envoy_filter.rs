@@ -31,18 +31,26 @@ pub(crate) use self::routes::patch_routes;
 
 /// The listener with the patches that match it. Envoy drains the filter chains that change.
 pub(crate) fn patch(original: &Resource, patches: &[&Patch]) -> Resource {
-    let Some((mut listener, patches)) = matching(original, patches) else { return original.clone() };
+    let Some((mut listener, patches)) = matching(original, patches) else {
+        return original.clone();
+    };
     insert_listener_filters(&mut listener, &patches);
     apply_settings(&mut listener, &patches);
     let is_gateway = context(&listener) == PatchContext::Gateway;
     let for_port = |port| {
         Vec::from_iter(
-            patches.iter().copied().filter(|it| is_gateway || it.port.is_none() || it.port == port),
+            patches
+                .iter()
+                .copied()
+                .filter(|it| is_gateway || it.port.is_none() || it.port == port),
         )
     };
     // All ports of a sidecar share their chains, so a port with patches gets copies.
-    let ports: BTreeSet<_> =
-        if is_gateway { BTreeSet::new() } else { patches.iter().filter_map(|patch| patch.port).collect() };
+    let ports: BTreeSet<_> = if is_gateway {
+        BTreeSet::new()
+    } else {
+        patches.iter().filter_map(|patch| patch.port).collect()
+    };
     let (mut copies, mut by_port) = (Vec::new(), Vec::new());
     for port in ports {
         selection::use_matcher(&mut listener);
@@ -59,32 +67,49 @@ pub(crate) fn patch(original: &Resource, patches: &[&Patch]) -> Resource {
         selection::rename(&mut matcher, &names);
         by_port.push((port.to_string(), nested(matcher)));
     }
-    for chain in listener.filter_chains.iter_mut().chain(&mut listener.default_filter_chain) {
+    for chain in listener
+        .filter_chains
+        .iter_mut()
+        .chain(&mut listener.default_filter_chain)
+    {
         *chain = chain::patched(chain, &for_port(None));
     }
     if !copies.is_empty() {
         listener.filter_chains.extend(copies);
-        listener.filter_chain_matcher =
-            Some(tree(&DestinationPortInput {}, exact(by_port), listener.filter_chain_matcher.map(nested)));
+        listener.filter_chain_matcher = Some(tree(
+            &DestinationPortInput {},
+            exact(by_port),
+            listener.filter_chain_matcher.map(nested),
+        ));
     }
     // The rest of the version carries the settings of telemetry to the next agent.
     let Resource { version, body } = Resource::new(&listener);
-    Resource { version: format!("{version} {}", original.version).into(), body }
+    Resource {
+        version: format!("{version} {}", original.version).into(),
+        body,
+    }
 }
 
 /// A TCP listener with its patches; `None` if there are none.
 fn matching<'a>(listener: &Resource, patches: &[&'a Patch]) -> Option<(Listener, Vec<&'a Patch>)> {
-    let listener: Listener =
-        listener.body.to_msg().ok().filter(|it: &Listener| !it.filter_chains.is_empty())?;
+    let listener: Listener = listener
+        .body
+        .to_msg()
+        .ok()
+        .filter(|it: &Listener| !it.filter_chains.is_empty())?;
     // The inbound listener has already applied the patches for its connections.
     if listener.name == inbound::late_detection::NAME {
         return None;
     }
-    let Address::SocketAddress(address) = listener.address.as_ref()?.address.as_ref()? else { return None };
+    let Address::SocketAddress(address) = listener.address.as_ref()?.address.as_ref()? else {
+        return None;
+    };
     let own = context(&listener);
     let matches = |patch: &&Patch| {
-        let is_for_listener =
-            matches!(patch.operation, Operation::InsertListenerFilter(..) | Operation::MergeListener(..));
+        let is_for_listener = matches!(
+            patch.operation,
+            Operation::InsertListenerFilter(..) | Operation::MergeListener(..)
+        );
         let has_port = patch.port.is_none_or(|port| match own {
             PatchContext::Gateway => {
                 address.port_specifier == Some(PortSpecifier::PortValue(port.get().into()))

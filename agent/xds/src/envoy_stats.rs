@@ -47,13 +47,16 @@ impl MetricsService for EnvoyStats {
     ) -> Result<Response<StreamMetricsResponse>, Status> {
         let workload = request.extensions().get::<ProxyAccount>().cloned();
         let mut messages = request.into_inner();
-        let (mut node, mut reader, mut flushes) = (None, StandardReader::default(), FlushInterval::default());
+        let (mut node, mut reader, mut flushes) =
+            (None, StandardReader::default(), FlushInterval::default());
         loop {
             let message = tokio::select! {
                 message = messages.message() => message?,
                 () = self.stop.cancelled() => None,
             };
-            let Some(message) = message else { return Ok(Response::new(StreamMetricsResponse {})) };
+            let Some(message) = message else {
+                return Ok(Response::new(StreamMetricsResponse {}));
+            };
             // Only the first message has the node.
             if let Some(identifier) = message.identifier {
                 let parsed = NodeInfo::parse(identifier.node.as_ref())
@@ -72,7 +75,12 @@ impl MetricsService for EnvoyStats {
 impl EnvoyStats {
     fn record(&self, node: &NodeInfo, reader: &mut StandardReader, metrics: &[MetricFamily]) {
         self.connections.publish(&node.id, || Report::new(metrics));
-        let Some(config) = self.config.borrow().as_ref().map(|current| current.ir.clusterset.clone()) else {
+        let Some(config) = self
+            .config
+            .borrow()
+            .as_ref()
+            .map(|current| current.ir.clusterset.clone())
+        else {
             return;
         };
         let local = self.workload(node, &config.trust.cluster);
@@ -81,7 +89,13 @@ impl EnvoyStats {
             if imports::is_known(&config, &import) {
                 let needs_edge = !node.has_telemetry && stats.calls() > 0;
                 let edge = needs_edge.then(|| edge_to_import(&local, &import, &stats).into());
-                report.record(&TrafficKey { import: Some(import), edge }, &stats);
+                report.record(
+                    &TrafficKey {
+                        import: Some(import),
+                        edge,
+                    },
+                    &stats,
+                );
             }
         }
         if node.has_telemetry {
@@ -90,33 +104,68 @@ impl EnvoyStats {
         self.traffic.add_from(local, &report);
     }
 
-    fn record_demand(&self, node: &NodeInfo, flushes: &mut FlushInterval, metrics: &[MetricFamily]) {
+    fn record_demand(
+        &self,
+        node: &NodeInfo,
+        flushes: &mut FlushInterval,
+        metrics: &[MetricFamily],
+    ) {
         let interval = flushes.observe(Instant::now());
         // The node proxies count all connections of a waypoint's clients, including those that bypass it for another cluster.
         let mesh = self.mesh.as_ref().and_then(|mesh| mesh.borrow().clone());
         if mesh.is_some_and(|mesh| matches!(node.proxy(&mesh.ir).role, Role::Waypoint(..))) {
             return;
         }
-        let namespace = node.meta.namespace.as_ref().map_or("", |namespace| namespace.as_str());
-        self.traffic
-            .demand()
-            .record(Reporter { namespace, name: &node.id, interval }, &offered::read(metrics));
+        let namespace = node
+            .meta
+            .namespace
+            .as_ref()
+            .map_or("", |namespace| namespace.as_str());
+        self.traffic.demand().record(
+            Reporter {
+                namespace,
+                name: &node.id,
+                interval,
+            },
+            &offered::read(metrics),
+        );
     }
 
     /// The service account names a standalone Envoy.
     fn workload(&self, node: &NodeInfo, cluster: &ClusterId) -> WorkloadId {
-        let known = self.mesh.as_ref().and_then(|mesh| node.proxy(&mesh.borrow().as_ref()?.ir).info());
-        let account = if node.meta.pod_ips.is_none() { node.meta.service_account.as_ref() } else { None };
-        let name = known.as_ref().map(|workload| &workload.name).or(account).map_or("", String::as_str);
+        let known = self
+            .mesh
+            .as_ref()
+            .and_then(|mesh| node.proxy(&mesh.borrow().as_ref()?.ir).info());
+        let account = if node.meta.pod_ips.is_none() {
+            node.meta.service_account.as_ref()
+        } else {
+            None
+        };
+        let name = known
+            .as_ref()
+            .map(|workload| &workload.name)
+            .or(account)
+            .map_or("", String::as_str);
         WorkloadId::new(
             Some(cluster.clone()),
-            node.meta.namespace.as_ref().map_or("", |namespace| namespace.as_str()),
+            node.meta
+                .namespace
+                .as_ref()
+                .map_or("", |namespace| namespace.as_str()),
             name,
         )
     }
 }
 
 fn edge_to_import(source: &WorkloadId, import: &ImportKey, stats: &TrafficStats) -> Edge {
-    let protocol = if stats.requests > 0 { TrafficProtocol::Http } else { TrafficProtocol::Tcp };
-    Edge { security: Security::Unknown, ..Edge::to_import(source.clone(), import, protocol) }
+    let protocol = if stats.requests > 0 {
+        TrafficProtocol::Http
+    } else {
+        TrafficProtocol::Tcp
+    };
+    Edge {
+        security: Security::Unknown,
+        ..Edge::to_import(source.clone(), import, protocol)
+    }
 }

@@ -39,7 +39,9 @@ const UNLIMITED: u32 = i32::MAX.unsigned_abs();
 
 /// HTTP/1 options for clients and for services: header names keep their case.
 pub(crate) fn http1_options() -> Http1ProtocolOptions {
-    let preserve_case = PreserveCaseFormatterConfig { forward_reason_phrase: true };
+    let preserve_case = PreserveCaseFormatterConfig {
+        forward_reason_phrase: true,
+    };
     Http1ProtocolOptions {
         accept_http_10: true,
         // Envoy cannot forward a request without a host.
@@ -47,7 +49,10 @@ pub(crate) fn http1_options() -> Http1ProtocolOptions {
         enable_trailers: true,
         allow_custom_methods: true,
         header_key_format: Some(HeaderKeyFormat {
-            header_format: Some(HeaderFormat::StatefulFormatter(extension("preserve_case", &preserve_case))),
+            header_format: Some(HeaderFormat::StatefulFormatter(extension(
+                "preserve_case",
+                &preserve_case,
+            ))),
         }),
         // Some clients offer an upgrade to TLS in plain requests, which Envoy would reject.
         ignore_http_11_upgrade: vec![prefix("TLS/".to_owned())],
@@ -121,7 +126,10 @@ pub(crate) fn http_filter<M: Message + Name>(name: &str, config: &M) -> hcm::Htt
 
 /// A filter whose configuration Envoy requests by its name.
 pub(crate) fn discovered(name: &str, type_urls: Vec<String>) -> hcm::HttpFilter {
-    let source = ExtensionConfigSource { config_source: Some(ads()), type_urls };
+    let source = ExtensionConfigSource {
+        config_source: Some(ads()),
+        type_urls,
+    };
     hcm::HttpFilter {
         name: name.to_owned(),
         config_type: Some(hcm::http_filter::ConfigType::ConfigDiscovery(source)),
@@ -131,5 +139,8 @@ pub(crate) fn discovered(name: &str, type_urls: Vec<String>) -> hcm::HttpFilter 
 
 /// Routes that Envoy requests by their name.
 pub(crate) fn rds(name: &str) -> RouteSpecifier {
-    RouteSpecifier::Rds(hcm::Rds { config_source: Some(ads()), route_config_name: name.to_owned() })
+    RouteSpecifier::Rds(hcm::Rds {
+        config_source: Some(ads()),
+        route_config_name: name.to_owned(),
+    })
 }

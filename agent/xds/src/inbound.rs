@@ -26,7 +26,9 @@ use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::Tl
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
 use agent_policy::{HttpSettings, Semantics};
 use federation_model::AppProtocol;
-use hcm::http_connection_manager::{ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails};
+use hcm::http_connection_manager::{
+    ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails,
+};
 use rds::route_action::ClusterSpecifier;
 
 use self::chain::Chain;
@@ -65,18 +67,31 @@ fn listener(
     (required, protocols, late, grpc_web, forwards, ipv6): &ListenerInput,
     settings: HttpSettings,
 ) -> lds::Listener {
-    let refused =
-        lds::FilterChain { name: REFUSED.to_owned(), filters: vec![refuse()], ..lds::FilterChain::default() };
-    let late_chains = if late.is_none() { &[][..] } else { &Chain::LATE };
-    let grpc_web_chains = if grpc_web.is_empty() { &[][..] } else { &Chain::GRPC_WEB };
+    let refused = lds::FilterChain {
+        name: REFUSED.to_owned(),
+        filters: vec![refuse()],
+        ..lds::FilterChain::default()
+    };
+    let late_chains = if late.is_none() {
+        &[][..]
+    } else {
+        &Chain::LATE
+    };
+    let grpc_web_chains = if grpc_web.is_empty() {
+        &[][..]
+    } else {
+        &Chain::GRPC_WEB
+    };
     let chains = Chain::USUAL
         .iter()
         .chain(late_chains)
         .chain(grpc_web_chains)
         .copied()
         .filter(|chain| chain.is_mtls() || *required != PortSet::all());
-    let filter_chains =
-        chains.map(|chain| filter_chain(chain, forwards, settings.semantics)).chain([refused]).collect();
+    let filter_chains = chains
+        .map(|chain| filter_chain(chain, forwards, settings.semantics))
+        .chain([refused])
+        .collect();
     let listener = lds::Listener {
         name: LISTENER.to_owned(),
         tcp_keepalive: Some(KEEPALIVE),
@@ -107,13 +122,24 @@ fn filter_chain(
     forwards: &BTreeMap<u16, SocketAddr>,
     semantics: Semantics,
 ) -> lds::FilterChain {
-    let cluster = if Chain::LATE.contains(&chain) { late_detection::NAME } else { APPLICATION };
+    let cluster = if Chain::LATE.contains(&chain) {
+        late_detection::NAME
+    } else {
+        APPLICATION
+    };
     let tcp_proxy = |stage| security::authorized_tcp_proxy(stage, forward_to(cluster, false));
-    let mut filters = if chain.is_mtls() { peers::network_filters().into() } else { Vec::new() };
+    let mut filters = if chain.is_mtls() {
+        peers::network_filters().into()
+    } else {
+        Vec::new()
+    };
     filters.extend((!forwards.is_empty()).then(|| filter_state::address_by_port(forwards)));
     match chain {
         Chain::MtlsHttp | Chain::PlainHttp | Chain::MtlsGrpcWeb | Chain::PlainGrpcWeb => {
-            let checks = [peers::http_filter()].into_iter().chain(security::http_filters()).collect();
+            let checks = [peers::http_filter()]
+                .into_iter()
+                .chain(security::http_filters())
+                .collect();
             let mut manager = if Chain::GRPC_WEB.contains(&chain) {
                 grpc_web::manager(chain.is_mtls(), checks)
             } else {
@@ -125,7 +151,11 @@ fn filter_chain(
             filters.push(http_proxy(manager));
         }
         Chain::MtlsTcp | Chain::MtlsLate => {
-            filters.extend([peers::tcp_gate()].into_iter().chain(tcp_proxy(Stage::Handshake)));
+            filters.extend(
+                [peers::tcp_gate()]
+                    .into_iter()
+                    .chain(tcp_proxy(Stage::Handshake)),
+            );
         }
         Chain::PlainTcp | Chain::PlainLate => filters.extend(tcp_proxy(Stage::Accept)),
     }
@@ -140,13 +170,21 @@ fn filter_chain(
 /// Tells the proxy of the client why the application has not responded, so that it can retry as it would without this sidecar.
 fn mark_failures() -> hcm::LocalReplyConfig {
     let mark = |flags: &[&str], name: &str, value: &str| {
-        let header = HeaderValue { key: name.to_owned(), value: value.to_owned() };
-        let filter = ResponseFlagFilter { flags: flags.iter().map(ToString::to_string).collect() };
+        let header = HeaderValue {
+            key: name.to_owned(),
+            value: value.to_owned(),
+        };
+        let filter = ResponseFlagFilter {
+            flags: flags.iter().map(ToString::to_string).collect(),
+        };
         hcm::ResponseMapper {
             filter: Some(AccessLogFilter {
                 filter_specifier: Some(FilterSpecifier::ResponseFlagFilter(filter)),
             }),
-            headers_to_add: vec![HeaderValueOption { header: Some(header), ..HeaderValueOption::default() }],
+            headers_to_add: vec![HeaderValueOption {
+                header: Some(header),
+                ..HeaderValueOption::default()
+            }],
         }
     };
     // Envoy's flags for failed connections, closed ones and reset streams.
@@ -159,7 +197,10 @@ fn mark_failures() -> hcm::LocalReplyConfig {
 
 /// The network filter of a connection manager, with the logs for policies.
 pub(crate) fn http_proxy(manager: hcm::HttpConnectionManager) -> lds::Filter {
-    filter("envoy.filters.network.http_connection_manager", &security::with_logs(manager))
+    filter(
+        "envoy.filters.network.http_connection_manager",
+        &security::with_logs(manager),
+    )
 }
 
 /// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the client; otherwise it is
@@ -179,18 +220,27 @@ pub(crate) fn http_manager(
         name: APPLICATION.to_owned(),
         virtual_hosts: vec![rds::VirtualHost {
             domains: vec!["*".to_owned()],
-            ..route::forward_all(APPLICATION.to_owned(), ClusterSpecifier::Cluster(cluster.to_owned()), None)
+            ..route::forward_all(
+                APPLICATION.to_owned(),
+                ClusterSpecifier::Cluster(cluster.to_owned()),
+                None,
+            )
         }],
         ..rds::RouteConfiguration::default()
     };
-    let certificate =
-        if is_mtls { ForwardClientCertDetails::SanitizeSet } else { ForwardClientCertDetails::Sanitize };
+    let certificate = if is_mtls {
+        ForwardClientCertDetails::SanitizeSet
+    } else {
+        ForwardClientCertDetails::Sanitize
+    };
     hcm::HttpConnectionManager {
         route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
         forward_client_cert_details: certificate.into(),
         local_reply_config: Some(mark_failures()),
-        set_current_client_cert_details: is_mtls
-            .then(|| SetCurrentClientCertDetails { uri: true, ..SetCurrentClientCertDetails::default() }),
+        set_current_client_cert_details: is_mtls.then(|| SetCurrentClientCertDetails {
+            uri: true,
+            ..SetCurrentClientCertDetails::default()
+        }),
         ..http::manager("inbound", mutations, filters)
     }
 }

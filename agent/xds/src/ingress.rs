@@ -49,7 +49,12 @@ pub(crate) struct IngressBuilder {
 
 impl IngressBuilder {
     pub(crate) fn build(&mut self, ir: &Ir, gateway: &IngressGateway, ipv6: bool) -> Snapshot {
-        let input = (Arc::clone(&gateway.listeners), Clusters::new(gateway), ipv6, ir.policies.all.http);
+        let input = (
+            Arc::clone(&gateway.listeners),
+            Clusters::new(gateway),
+            ipv6,
+            ir.policies.all.http,
+        );
         let snapshot = self.listeners.get(input, listeners);
         let mut snapshot = snapshot.as_ref().clone();
         let routed = backends(gateway).map(|(name, backend)| (name, Arc::clone(backend)));
@@ -60,12 +65,22 @@ impl IngressBuilder {
         let backends: BTreeMap<_, _> = routed.chain(authorizers).collect();
         let shared = RefCell::new(SharedEndpoints::default());
         let upstreams = self.upstreams.update(backends, |name, backend| {
-            shared.borrow_mut().upstream(name.clone(), backend, ClientKind::Ingress)
+            shared
+                .borrow_mut()
+                .upstream(name.clone(), backend, ClientKind::Ingress)
         });
-        let others: Vec<_> =
-            gateway.udp.iter().map(udp::upstream).chain([Upstream::without_endpoints(REFUSED)]).collect();
-        let [clusters, endpoints] =
-            upstream::by_type(upstreams.iter().map(|(_, upstream)| upstream.as_ref()).chain(&others));
+        let others: Vec<_> = gateway
+            .udp
+            .iter()
+            .map(udp::upstream)
+            .chain([Upstream::without_endpoints(REFUSED)])
+            .collect();
+        let [clusters, endpoints] = upstream::by_type(
+            upstreams
+                .iter()
+                .map(|(_, upstream)| upstream.as_ref())
+                .chain(&others),
+        );
         snapshot.share(ResourceType::Cluster, &Resources::shared(clusters));
         snapshot.share(ResourceType::Endpoint, &Resources::shared(endpoints));
         snapshot
@@ -74,7 +89,10 @@ impl IngressBuilder {
 
 /// The backends of all routes except those for UDP, each with the name of its cluster.
 pub(crate) fn backends(gateway: &IngressGateway) -> impl Iterator<Item = (String, &Arc<Backend>)> {
-    let routed = gateway.backends.iter().filter(|((_, protocol), _)| *protocol != RouteProtocol::Udp);
+    let routed = gateway
+        .backends
+        .iter()
+        .filter(|((_, protocol), _)| *protocol != RouteProtocol::Udp);
     routed.filter_map(|(key, backend)| {
         let backend = backend.as_ref().ok()?;
         Some((clusters::name(key, &backend.id), backend))
@@ -90,7 +108,12 @@ fn listeners((ingress, clusters, ipv6, mesh): &ListenerInput) -> Snapshot {
         ports
             .listeners(*ipv6)
             .into_iter()
-            .map(|listener| (listener.name.clone(), Resource::new(&settings::apply(listener, *mesh))))
+            .map(|listener| {
+                (
+                    listener.name.clone(),
+                    Resource::new(&settings::apply(listener, *mesh)),
+                )
+            })
             .collect(),
     );
     snapshot.add(ResourceType::Extension, ports.extensions.into());

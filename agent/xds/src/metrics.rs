@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeLabelValue, EncodeMetric};
+use prometheus_client::encoding::{
+    DescriptorEncoder, EncodeLabelSet, EncodeLabelValue, EncodeMetric,
+};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -15,7 +17,10 @@ use super::session::Acknowledgement;
 use super::status::XdsStatus;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, EncodeLabelValue)]
-#[allow(non_camel_case_types, reason = "the names are the label's values, which are lower case")]
+#[allow(
+    non_camel_case_types,
+    reason = "the names are the label's values, which are lower case"
+)]
 enum Verdict {
     accepted,
     rejected,
@@ -44,8 +49,13 @@ impl XdsMetrics {
         };
         let help = "xDS responses that Envoys accepted (ACK) or rejected (NACK), by resource type";
         registry.register("isthmus_xds_verdicts", help, metrics.verdicts.clone());
-        let help = "Time from a configuration change until an Envoy has accepted all of its resources";
-        registry.register("isthmus_xds_settle_seconds", help, metrics.settle_seconds.clone());
+        let help =
+            "Time from a configuration change until an Envoy has accepted all of its resources";
+        registry.register(
+            "isthmus_xds_settle_seconds",
+            help,
+            metrics.settle_seconds.clone(),
+        );
         metrics
     }
 
@@ -60,7 +70,12 @@ impl XdsMetrics {
             Acknowledgement::Ack { kind, .. } => (kind, Verdict::accepted),
             Acknowledgement::Nack { kind, .. } => (kind, Verdict::rejected),
         };
-        self.verdicts.get_or_create(&Labels { r#type: kind.short_name(), verdict }).inc();
+        self.verdicts
+            .get_or_create(&Labels {
+                r#type: kind.short_name(),
+                verdict,
+            })
+            .inc();
     }
 }
 
@@ -70,8 +85,10 @@ pub(super) struct ProxyCollector(pub(super) XdsStatus);
 
 impl Collector for ProxyCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> std::fmt::Result {
-        let help = "Connected Envoys. Outdated: they have not accepted their configuration for 30 s";
-        let mut family = encoder.encode_descriptor("isthmus_xds_proxies", help, None, MetricType::Gauge)?;
+        let help =
+            "Connected Envoys. Outdated: they have not accepted their configuration for 30 s";
+        let mut family =
+            encoder.encode_descriptor("isthmus_xds_proxies", help, None, MetricType::Gauge)?;
         let (all, outdated) = self.0.count_outdated(Duration::from_secs(30));
         for (state, count) in [("current", all - outdated), ("outdated", outdated)] {
             ConstGauge::new(count as u64).encode(family.encode_family(&[("state", state)])?)?;

@@ -84,8 +84,14 @@ pub struct Inbound {
 impl Inbound {
     /// The service port.
     pub fn service_port(&self) -> ServicePortId {
-        let service = ServiceId { namespace: self.namespace.clone(), name: self.service.clone() };
-        ServicePortId { service, port: self.port }
+        let service = ServiceId {
+            namespace: self.namespace.clone(),
+            name: self.service.clone(),
+        };
+        ServicePortId {
+            service,
+            port: self.port,
+        }
     }
 }
 
@@ -109,8 +115,10 @@ pub enum InvalidNode {
 impl NodeInfo {
     /// Finds the Envoy in the IR.
     pub(crate) fn proxy<'a>(&'a self, ir: &'a Ir) -> Proxy<'a> {
-        let (namespace, account) =
-            (self.meta.namespace.as_ref(), self.meta.service_account.as_deref().unwrap_or_default());
+        let (namespace, account) = (
+            self.meta.namespace.as_ref(),
+            self.meta.service_account.as_deref().unwrap_or_default(),
+        );
         let role = if self.meta.pod_ips.is_none() {
             Role::Standalone(self.meta.labels.as_ref())
         } else if self.meta.gateway {
@@ -118,7 +126,11 @@ impl NodeInfo {
         } else {
             ir.sidecar_role(&self.id, account)
         };
-        Proxy { ir, namespace, role }
+        Proxy {
+            ir,
+            namespace,
+            role,
+        }
     }
 
     /// Parses the node of the first request of a stream.
@@ -130,7 +142,11 @@ impl NodeInfo {
         if node.id.is_empty() || node.id.len() > MAX_NODE_ID {
             return Err(InvalidNode::Id(node.id.len()));
         }
-        let field = |key| node.metadata.as_ref().and_then(|metadata| metadata.fields.get(key));
+        let field = |key| {
+            node.metadata
+                .as_ref()
+                .and_then(|metadata| metadata.fields.get(key))
+        };
         let meta: NodeMeta = match field(METADATA_KEY) {
             None => NodeMeta::default(),
             Some(value) => serde_json::from_value(to_json(value)).map_err(InvalidNode::Metadata)?,
@@ -139,12 +155,20 @@ impl NodeInfo {
             return Err(InvalidNode::TooManyInbound(meta.inbound.len()));
         }
         let version = match &node.user_agent_version_type {
-            Some(UserAgentVersionType::UserAgentBuildVersion(BuildVersion { version: Some(version) })) => {
-                Some(format!("{}.{}.{}", version.major_number, version.minor_number, version.patch))
-            }
+            Some(UserAgentVersionType::UserAgentBuildVersion(BuildVersion {
+                version: Some(version),
+            })) => Some(format!(
+                "{}.{}.{}",
+                version.major_number, version.minor_number, version.patch
+            )),
             _ => None,
         };
-        Ok(Self { id: node.id.clone(), version, meta, has_telemetry: field(TELEMETRY_KEY).is_some() })
+        Ok(Self {
+            id: node.id.clone(),
+            version,
+            meta,
+            has_telemetry: field(TELEMETRY_KEY).is_some(),
+        })
     }
 }
 
@@ -161,14 +185,20 @@ fn to_json(value: &Value) -> serde_json::Value {
 }
 
 fn object_to_json(fields: &Struct) -> serde_json::Value {
-    fields.fields.iter().map(|(key, value)| (key.clone(), to_json(value))).collect()
+    fields
+        .fields
+        .iter()
+        .map(|(key, value)| (key.clone(), to_json(value)))
+        .collect()
 }
 
 /// Protobuf has only floating-point numbers here. Whole numbers become integers, so that integer fields accept them.
 fn number_to_json(number: f64) -> serde_json::Value {
     let is_integer = number.fract() == 0.0 && (0.0..=f64::from(u32::MAX)).contains(&number);
     if is_integer {
-        format!("{number:.0}").parse::<u32>().map_or_else(|_| number.into(), Into::into)
+        format!("{number:.0}")
+            .parse::<u32>()
+            .map_or_else(|_| number.into(), Into::into)
     } else {
         number.into()
     }
@@ -182,20 +212,32 @@ mod tests {
     use super::*;
 
     fn text(text: &str) -> Value {
-        Value { kind: Some(Kind::StringValue(text.to_owned())) }
+        Value {
+            kind: Some(Kind::StringValue(text.to_owned())),
+        }
     }
 
     fn object(fields: impl IntoIterator<Item = (&'static str, Value)>) -> Value {
-        let fields = fields.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-        Value { kind: Some(Kind::StructValue(Struct { fields })) }
+        let fields = fields
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value))
+            .collect();
+        Value {
+            kind: Some(Kind::StructValue(Struct { fields })),
+        }
     }
 
     fn node(settings: Value) -> Node {
-        let Some(Kind::StructValue(metadata)) = object([(METADATA_KEY, settings), ("OTHER", text("x"))]).kind
+        let Some(Kind::StructValue(metadata)) =
+            object([(METADATA_KEY, settings), ("OTHER", text("x"))]).kind
         else {
             unreachable!("an object is a struct")
         };
-        Node { id: "a".to_owned(), metadata: Some(metadata), ..Node::default() }
+        Node {
+            id: "a".to_owned(),
+            metadata: Some(metadata),
+            ..Node::default()
+        }
     }
 
     #[test]
@@ -203,20 +245,40 @@ mod tests {
         let inbound = object([
             ("service", text("echo")),
             ("namespace", text("demo")),
-            ("port", Value { kind: Some(Kind::NumberValue(80.0)) }),
+            (
+                "port",
+                Value {
+                    kind: Some(Kind::NumberValue(80.0)),
+                },
+            ),
             ("listen", text("127.0.0.1:15006")),
             ("backend", text("127.0.0.1:8080")),
         ]);
-        let list = prost_types::ListValue { values: vec![inbound] };
+        let list = prost_types::ListValue {
+            values: vec![inbound],
+        };
         let settings = object([
             ("outbound", text("127.0.0.1:15001")),
-            ("bind_vips", Value { kind: Some(Kind::BoolValue(true)) }),
+            (
+                "bind_vips",
+                Value {
+                    kind: Some(Kind::BoolValue(true)),
+                },
+            ),
             ("namespace", text("demo")),
             ("service_account", text("client")),
-            ("inbound", Value { kind: Some(Kind::ListValue(list)) }),
+            (
+                "inbound",
+                Value {
+                    kind: Some(Kind::ListValue(list)),
+                },
+            ),
         ]);
         let parsed = NodeInfo::parse(Some(&node(settings))).unwrap();
-        assert_eq!(parsed.meta.outbound, Some("127.0.0.1:15001".parse().unwrap()));
+        assert_eq!(
+            parsed.meta.outbound,
+            Some("127.0.0.1:15001".parse().unwrap())
+        );
         assert!(parsed.meta.bind_vips);
         assert_eq!(
             parsed.meta.inbound[0].service_port().sni(),
@@ -224,7 +286,10 @@ mod tests {
         );
         // The bootstrap configuration contains the same settings.
         let json = serde_json::to_value(&parsed.meta).unwrap();
-        assert_eq!(serde_json::from_value::<NodeMeta>(json).unwrap(), parsed.meta);
+        assert_eq!(
+            serde_json::from_value::<NodeMeta>(json).unwrap(),
+            parsed.meta
+        );
     }
 
     #[test]
@@ -232,10 +297,16 @@ mod tests {
         let error = |node: Option<&Node>| NodeInfo::parse(node).unwrap_err().to_string();
         assert!(error(None).contains("must carry a node"));
         assert!(error(Some(&Node::default())).contains("0 bytes"));
-        let long = Node { id: "x".repeat(MAX_NODE_ID + 1), ..Node::default() };
+        let long = Node {
+            id: "x".repeat(MAX_NODE_ID + 1),
+            ..Node::default()
+        };
         assert!(error(Some(&long)).contains("257 bytes"));
-        for invalid in [object([("outbond", text("x"))]), object([("outbound", text("nowhere"))]), text("x")]
-        {
+        for invalid in [
+            object([("outbond", text("x"))]),
+            object([("outbound", text("nowhere"))]),
+            text("x"),
+        ] {
             assert!(error(Some(&node(invalid))).contains("invalid"));
         }
     }

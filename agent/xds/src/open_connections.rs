@@ -104,14 +104,22 @@ mod tests {
             "mtls_tcp|-|false|spiffe://e/ns/a/sa/b|1f|::1|[::2]:80|name",
             "plain_tcp|-|false|||10.0.0.1|10.0.0.2:80|",
         ];
-        let connections: Vec<_> = connections.map(|text| OpenConnection::parse(text).unwrap()).into();
-        all.publish("shop/web", || Report { connections, is_truncated: false });
+        let connections: Vec<_> = connections
+            .map(|text| OpenConnection::parse(text).unwrap())
+            .into();
+        all.publish("shop/web", || Report {
+            connections,
+            is_truncated: false,
+        });
         monitor.check(Version(1), |_| false);
         monitor.check(Version(2), |_| false);
         assert_eq!(monitor.generations, Generations::default());
         for _ in 0..2 {
             monitor.check(Version(3), |open| open.chain == "plain_tcp");
-            assert_eq!(["mtls_tcp", "plain_tcp"].map(|chain| monitor.generations.get(chain)), [0, 1]);
+            assert_eq!(
+                ["mtls_tcp", "plain_tcp"].map(|chain| monitor.generations.get(chain)),
+                [0, 1]
+            );
         }
     }
 
@@ -119,7 +127,10 @@ mod tests {
     fn truncated_report_closes_all_connections_after_a_change() {
         let all = OpenConnections::default();
         let mut monitor = all.monitor("shop/web");
-        all.publish("shop/web", || Report { connections: Vec::new(), is_truncated: true });
+        all.publish("shop/web", || Report {
+            connections: Vec::new(),
+            is_truncated: true,
+        });
         for (rules, expected) in [(Version(1), 0), (Version(2), 1), (Version(2), 1)] {
             monitor.check(rules, |_| false);
             assert_eq!(monitor.generations.get("mtls_tcp"), expected, "{rules}");

@@ -14,7 +14,8 @@ use std::sync::Arc;
 
 use agent_ir::memo::{Cache, Memo, MemoTable};
 use agent_ir::{
-    Backend, BackendId, Backends, Catalog, ClientView, EgressScope, Endpoint, ExternalPort, Ir, Topology,
+    Backend, BackendId, Backends, Catalog, ClientView, EgressScope, Endpoint, ExternalPort, Ir,
+    Topology,
 };
 use agent_policy::{ClientClass, HttpSettings};
 use federation_model::Namespace;
@@ -31,7 +32,13 @@ use crate::used_clusters::MAX_PRELOADED;
 
 pub(crate) use self::pod_destinations::PodDestinations;
 
-type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>, Arc<Timeouts>, HttpSettings);
+type ScopeInput = (
+    Arc<Catalog>,
+    Arc<Vec<Arc<ExternalPort>>>,
+    Arc<PodRanges>,
+    Arc<Timeouts>,
+    HttpSettings,
+);
 /// The backends, the names of the clusters that every sidecar needs, and the pods that it gets ahead.
 type ClusterInput = (Arc<Backends>, BTreeSet<String>, Vec<Endpoint>);
 type OwnUpstreams = Cache<Arc<Backends>, Vec<Topology>, [ResourceSet; 2]>;
@@ -70,7 +77,11 @@ impl OutboundBuilder {
         ipv6: bool,
         pods: &mut PodDestinations,
     ) -> Snapshot {
-        if self.last.replace(Arc::clone(ir)).is_none_or(|last| !Arc::ptr_eq(&last, ir)) {
+        if self
+            .last
+            .replace(Arc::clone(ir))
+            .is_none_or(|last| !Arc::ptr_eq(&last, ir))
+        {
             self.update_shared(ir, view);
         }
         let input = (
@@ -80,17 +91,30 @@ impl OutboundBuilder {
             self.timeouts.clone(),
             ir.policies.all.http,
         );
-        let scope = self.scopes.get(input, (view.egress_scope(), timeouts::own(view)), |(scope, _)| {
-            let upstreams =
-                self.external.get(view.external_ports().clone(), |ports| external_upstreams(ports));
-            Scope::new(ir, view, scope, &self.pod_ranges, &upstreams)
-        });
-        let pods = pods.upstreams(ir, &self.pod_ranges, self.shared.resources(ResourceType::Cluster));
+        let scope = self.scopes.get(
+            input,
+            (view.egress_scope(), timeouts::own(view)),
+            |(scope, _)| {
+                let upstreams = self.external.get(view.external_ports().clone(), |ports| {
+                    external_upstreams(ports)
+                });
+                Scope::new(ir, view, scope, &self.pod_ranges, &upstreams)
+            },
+        );
+        let pods = pods.upstreams(
+            ir,
+            &self.pod_ranges,
+            self.shared.resources(ResourceType::Cluster),
+        );
 
         let mut snapshot = self.shared.clone();
         let mut offer = |[clusters, endpoints]: [ResourceSet; 2]| {
-            snapshot.resources_mut(ResourceType::Cluster).offer(clusters);
-            snapshot.resources_mut(ResourceType::Endpoint).offer(endpoints);
+            snapshot
+                .resources_mut(ResourceType::Cluster)
+                .offer(clusters);
+            snapshot
+                .resources_mut(ResourceType::Endpoint)
+                .offer(endpoints);
         };
         offer(upstream::by_type(pods.iter().map(AsRef::as_ref)));
         offer(scope.upstreams.clone());
@@ -101,14 +125,22 @@ impl OutboundBuilder {
             let cache = self.own.entry(class.clone()).or_default();
             offer(
                 cache
-                    .get(backends.clone(), topology.to_vec(), |_| own_upstreams(backends, topology))
+                    .get(backends.clone(), topology.to_vec(), |_| {
+                        own_upstreams(backends, topology)
+                    })
                     .as_ref()
                     .clone(),
             );
         }
-        if let Some(names) = view.client.namespace.and_then(|namespace| self.local_mirrors.get(namespace)) {
+        if let Some(names) = view
+            .client
+            .namespace
+            .and_then(|namespace| self.local_mirrors.get(namespace))
+        {
             let [clusters, _] = &scope.upstreams;
-            let mirrors = names.iter().filter_map(|name| Some((name.clone(), clusters.get(name)?.clone())));
+            let mirrors = names
+                .iter()
+                .filter_map(|name| Some((name.clone(), clusters.get(name)?.clone())));
             snapshot.add(ResourceType::Cluster, mirrors.collect());
         }
         snapshot.share(ResourceType::Listener, scope.listeners(ipv6));
@@ -123,12 +155,24 @@ impl OutboundBuilder {
 
     /// Reads only the parts of the view that all clients have in common.
     fn update_shared(&mut self, ir: &Ir, view: ClientView<'_>) {
-        let with_rules = view.layers().common.values().filter_map(|backend| backend.pod());
+        let with_rules = view
+            .layers()
+            .common
+            .values()
+            .filter_map(|backend| backend.pod());
         let with_rules = with_rules.map(|pod| (pod, if pod.is_ipv4() { 32 } else { 128 }));
-        self.pod_ranges =
-            Arc::new(ir.workloads.peers().map(|(address, _)| range_of(address)).chain(with_rules).collect());
+        self.pod_ranges = Arc::new(
+            ir.workloads
+                .peers()
+                .map(|(address, _)| range_of(address))
+                .chain(with_rules)
+                .collect(),
+        );
         self.own.retain(|class, _| {
-            ir.for_client(class.client()).layers().own.is_some_and(|(found, _)| found == class)
+            ir.for_client(class.client())
+                .layers()
+                .own
+                .is_some_and(|(found, _)| found == class)
         });
         self.update_clusters(ir, view);
         self.hosts.update(ir, view, &mut self.shared);
@@ -138,25 +182,34 @@ impl OutboundBuilder {
         let backends = view.layers().common;
         let fixed = capture::clusters().map(|cluster| Upstream::inline(&cluster));
         // Envoy does not request the clusters of mirrors and authorizers on demand.
-        let routes = view
-            .routes()
-            .values()
-            .chain(view.external_ports().iter().filter_map(|port| port.routes.as_ref()));
+        let routes = view.routes().values().chain(
+            view.external_ports()
+                .iter()
+                .filter_map(|port| port.routes.as_ref()),
+        );
         let external = view.external_ports().iter().flat_map(|port| &port.backends);
-        let with_files: BTreeSet<_> = external.filter(reads_files).map(|backend| &backend.id).collect();
+        let with_files: BTreeSet<_> = external
+            .filter(reads_files)
+            .map(|backend| &backend.id)
+            .collect();
         let mut eager: BTreeSet<_> = ir.authorizers.values().map(upstream::name).collect();
         eager.extend(fixed.iter().map(|upstream| upstream.name.clone()));
         self.local_mirrors.clear();
-        for id in routes.flat_map(|routes| routes.mirrors()).filter(|id| !with_files.contains(id)) {
+        for id in routes
+            .flat_map(|routes| routes.mirrors())
+            .filter(|id| !with_files.contains(id))
+        {
             let names = match &id.entry_namespace {
                 Some(namespace) => self.local_mirrors.entry(namespace.clone()).or_default(),
                 None => &mut eager,
             };
             names.insert(upstream::name(id));
         }
-        let room = MAX_PRELOADED.checked_sub(backends.keys().filter(|id| id.subset.is_none()).count());
-        let pods =
-            room.map(|room| pod_destinations::of_headless_services(ir, backends, &self.pod_ranges, room));
+        let room =
+            MAX_PRELOADED.checked_sub(backends.keys().filter(|id| id.subset.is_none()).count());
+        let pods = room.map(|room| {
+            pod_destinations::of_headless_services(ir, backends, &self.pod_ranges, room)
+        });
         let input = (backends.clone(), eager, pods.unwrap_or_default());
         let resources = self.clusters.get(input, |(backends, eager, pods)| {
             self.timeouts = Arc::new(timeouts::common(backends));
@@ -167,35 +220,57 @@ impl OutboundBuilder {
                     .cloned()
                     .collect(),
             );
-            let entries = backends.iter().map(|(id, backend)| (id.clone(), backend.clone()));
-            let upstreams = self.upstreams.update(entries, |_, backend| upstream::for_sidecars(backend));
+            let entries = backends
+                .iter()
+                .map(|(id, backend)| (id.clone(), backend.clone()));
+            let upstreams = self
+                .upstreams
+                .update(entries, |_, backend| upstream::for_sidecars(backend));
             let pods: Vec<_> = pods.iter().map(pod_destinations::upstream).collect();
             let [clusters, endpoints] = upstream::by_type(
-                fixed.iter().chain(&pods).chain(upstreams.iter().flat_map(|(_, all)| all.iter())),
+                fixed
+                    .iter()
+                    .chain(&pods)
+                    .chain(upstreams.iter().flat_map(|(_, all)| all.iter())),
             );
 
             let mut eager = eager.clone();
             if room.is_some() {
                 eager.extend(clusters.keys().cloned());
             }
-            for name in backends.values().filter(reads_files).flat_map(|backend| upstream::names(backend)) {
+            for name in backends
+                .values()
+                .filter(reads_files)
+                .flat_map(|backend| upstream::names(backend))
+            {
                 eager.remove(&name);
             }
-            [Resources::on_demand(clusters, eager), Resources::on_demand(endpoints, BTreeSet::new())]
+            [
+                Resources::on_demand(clusters, eager),
+                Resources::on_demand(endpoints, BTreeSet::new()),
+            ]
         });
         let [clusters, endpoints] = resources.as_ref();
-        self.shared.resources_mut(ResourceType::Cluster).advance(clusters);
-        self.shared.resources_mut(ResourceType::Endpoint).advance(endpoints);
+        self.shared
+            .resources_mut(ResourceType::Cluster)
+            .advance(clusters);
+        self.shared
+            .resources_mut(ResourceType::Endpoint)
+            .advance(endpoints);
     }
 
     fn nearby_endpoints(&mut self, client: &[Topology]) -> ResourceSet {
         let nearby = self.nearby.get(self.hinted.clone(), client.to_vec(), |_| {
             let mut endpoints = ByName::new();
             for (index, backend) in self.hinted.iter().enumerate() {
-                let Some(place) = backend.relevant_place(client) else { continue };
+                let Some(place) = backend.relevant_place(client) else {
+                    continue;
+                };
                 let nearby = self
                     .at_place
-                    .get(self.hinted.clone(), (index, place.clone()), |_| endpoints_at(backend, place));
+                    .get(self.hinted.clone(), (index, place.clone()), |_| {
+                        endpoints_at(backend, place)
+                    });
                 endpoints.extend(nearby.as_ref().clone());
             }
             endpoints.into()
@@ -208,26 +283,49 @@ fn external_upstreams(ports: &[Arc<ExternalPort>]) -> Vec<Vec<Upstream>> {
     let mut shared = SharedEndpoints::default();
     ports
         .iter()
-        .map(|port| port.backends.iter().flat_map(|backend| shared.for_sidecars(backend)).collect())
+        .map(|port| {
+            port.backends
+                .iter()
+                .flat_map(|backend| shared.for_sidecars(backend))
+                .collect()
+        })
         .collect()
 }
 
 fn own_upstreams(backends: &Backends, client: &[Topology]) -> [ResourceSet; 2] {
     let mut shared = SharedEndpoints::default();
-    let upstreams: Vec<_> = backends.values().flat_map(|backend| shared.for_sidecars(backend)).collect();
+    let upstreams: Vec<_> = backends
+        .values()
+        .flat_map(|backend| shared.for_sidecars(backend))
+        .collect();
     let [clusters, endpoints] = upstream::by_type(upstreams.iter());
-    let nearby =
-        backends.values().filter_map(|backend| Some(endpoints_at(backend, backend.relevant_place(client)?)));
-    [clusters, ByName::clone(&endpoints).into_iter().chain(nearby.flatten()).collect()]
+    let nearby = backends
+        .values()
+        .filter_map(|backend| Some(endpoints_at(backend, backend.relevant_place(client)?)));
+    [
+        clusters,
+        ByName::clone(&endpoints)
+            .into_iter()
+            .chain(nearby.flatten())
+            .collect(),
+    ]
 }
 
 fn endpoints_at(backend: &Backend, place: &Topology) -> ByName {
     upstream::names(backend)
-        .map(|name| (name.clone(), Resource::new(&endpoint::of_backend(name, backend, Some(place)))))
+        .map(|name| {
+            (
+                name.clone(),
+                Resource::new(&endpoint::of_backend(name, backend, Some(place))),
+            )
+        })
         .collect()
 }
 
 /// Sidecars without the files would reject its cluster, so they get it only on demand.
 fn reads_files(backend: &&Arc<Backend>) -> bool {
-    backend.policy.origination().is_some_and(|tls| tls.files != Box::default())
+    backend
+        .policy
+        .origination()
+        .is_some_and(|tls| tls.files != Box::default())
 }

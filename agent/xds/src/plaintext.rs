@@ -10,7 +10,9 @@ use agent_envoy_api::envoy::config::core::v3::{Address, address};
 use agent_envoy_api::envoy::data::accesslog::v3::TcpAccessLogEntry;
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogService;
 use agent_envoy_api::envoy::service::accesslog::v3::stream_access_logs_message::LogEntries;
-use agent_envoy_api::envoy::service::accesslog::v3::{StreamAccessLogsMessage, StreamAccessLogsResponse};
+use agent_envoy_api::envoy::service::accesslog::v3::{
+    StreamAccessLogsMessage, StreamAccessLogsResponse,
+};
 use federation_kit::fair_pool::{EntryId, FairPool};
 use federation_model::Namespace;
 use tokio_util::sync::CancellationToken;
@@ -66,7 +68,10 @@ impl Pairs {
         if now.duration_since(*last) >= LIFETIME {
             return Some(oldest);
         }
-        self.pool.owned_by(self.pool.largest_owner()?).next().map(|(id, _)| id)
+        self.pool
+            .owned_by(self.pool.largest_owner()?)
+            .next()
+            .map(|(id, _)| id)
     }
 }
 
@@ -81,7 +86,10 @@ impl PlaintextClients {
     /// The clients, the ports of the pods that they connected to, and the time since the last connection.
     pub fn list(&self) -> Vec<(IpAddr, SocketAddr, Duration)> {
         let clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let all = clients.pool.iter().map(|(_, ((client, pod), last))| (*client, *pod, last.elapsed()));
+        let all = clients
+            .pool
+            .iter()
+            .map(|(_, ((client, pod), last))| (*client, *pod, last.elapsed()));
         let mut recent: Vec<_> = all.filter(|(.., ago)| *ago < LIFETIME).collect();
         recent.sort_unstable();
         recent.dedup_by_key(|(client, pod, _)| (*client, *pod));
@@ -102,16 +110,25 @@ impl AccessLogService for PlaintextLog {
         &self,
         request: Request<Streaming<StreamAccessLogsMessage>>,
     ) -> Result<Response<StreamAccessLogsResponse>, Status> {
-        let owner = request.extensions().get::<ProxyAccount>().map(|account| account.namespace.clone());
+        let owner = request
+            .extensions()
+            .get::<ProxyAccount>()
+            .map(|account| account.namespace.clone());
         let mut messages = request.into_inner();
         loop {
             let message = tokio::select! {
                 message = messages.message() => message?,
                 () = self.stop.cancelled() => None,
             };
-            let Some(message) = message else { return Ok(Response::new(StreamAccessLogsResponse {})) };
+            let Some(message) = message else {
+                return Ok(Response::new(StreamAccessLogsResponse {}));
+            };
             if let Some(LogEntries::TcpLogs(entries)) = message.log_entries {
-                self.clients.add(&owner, entries.log_entry.iter().filter_map(connection), Instant::now());
+                self.clients.add(
+                    &owner,
+                    entries.log_entry.iter().filter_map(connection),
+                    Instant::now(),
+                );
             }
         }
     }
@@ -121,13 +138,23 @@ impl AccessLogService for PlaintextLog {
 fn connection(entry: &TcpAccessLogEntry) -> Option<Pair> {
     let common = entry.common_properties.as_ref()?;
     let client = socket(common.downstream_remote_address.as_ref()?)?;
-    Some((client.ip(), socket(common.downstream_local_address.as_ref()?)?))
+    Some((
+        client.ip(),
+        socket(common.downstream_local_address.as_ref()?)?,
+    ))
 }
 
 fn socket(address: &Address) -> Option<SocketAddr> {
-    let Some(address::Address::SocketAddress(socket)) = &address.address else { return None };
-    let Some(PortSpecifier::PortValue(port)) = socket.port_specifier else { return None };
-    Some(SocketAddr::new(socket.address.parse().ok()?, port.try_into().ok()?))
+    let Some(address::Address::SocketAddress(socket)) = &address.address else {
+        return None;
+    };
+    let Some(PortSpecifier::PortValue(port)) = socket.port_specifier else {
+        return None;
+    };
+    Some(SocketAddr::new(
+        socket.address.parse().ok()?,
+        port.try_into().ok()?,
+    ))
 }
 
 #[cfg(test)]
@@ -137,15 +164,26 @@ mod tests {
     use super::*;
 
     fn pair(client: usize) -> Pair {
-        (Ipv4Addr::from_bits(client.try_into().unwrap()).into(), ([10, 0, 0, 1], 80).into())
+        (
+            Ipv4Addr::from_bits(client.try_into().unwrap()).into(),
+            ([10, 0, 0, 1], 80).into(),
+        )
     }
 
-    fn add(clients: &PlaintextClients, namespace: &str, pairs: std::ops::Range<usize>, now: Instant) {
+    fn add(
+        clients: &PlaintextClients,
+        namespace: &str,
+        pairs: std::ops::Range<usize>,
+        now: Instant,
+    ) {
         clients.add(&Some(namespace.parse().unwrap()), pairs.map(pair), now);
     }
 
     fn is_listed(clients: &PlaintextClients, client: usize) -> bool {
-        clients.list().iter().any(|(address, ..)| *address == pair(client).0)
+        clients
+            .list()
+            .iter()
+            .any(|(address, ..)| *address == pair(client).0)
     }
 
     #[test]

@@ -25,9 +25,16 @@ pub struct Rejection {
 
 impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { kind, name, part, error } = self;
+        let Self {
+            kind,
+            name,
+            part,
+            error,
+        } = self;
         match (kind, part) {
-            (ResourceType::Listener, Some(chain)) => write!(f, "refuses connections to {chain}: {error}"),
+            (ResourceType::Listener, Some(chain)) => {
+                write!(f, "refuses connections to {chain}: {error}")
+            }
             (_, Some(_)) => write!(f, "runs without these routes: {error}"),
             (ResourceType::Extension, None) if crate::security::is_check(name) => {
                 write!(

@@ -39,12 +39,17 @@ impl Resource {
 
     fn pack<M: Message + Name>(message: &M, tail: Option<Tail>) -> Self {
         let value = message.encode_to_vec();
-        let mut hash = Sha256::new().chain_update(value.len().to_be_bytes()).chain_update(&value);
+        let mut hash = Sha256::new()
+            .chain_update(value.len().to_be_bytes())
+            .chain_update(&value);
         if let Some(tail) = &tail {
             hash.update(tail.digest());
         }
         let hash = hash.finalize();
-        Self { version: format!("{hash:.16x}").into(), body: Body::new(M::type_url(), value, tail) }
+        Self {
+            version: format!("{hash:.16x}").into(),
+            body: Body::new(M::type_url(), value, tail),
+        }
     }
 }
 
@@ -65,7 +70,11 @@ impl From<ByName> for ResourceSet {
             return Self::default();
         }
         Self {
-            hash: hash(by_name.iter().map(|(name, resource)| (name, &resource.version))),
+            hash: hash(
+                by_name
+                    .iter()
+                    .map(|(name, resource)| (name, &resource.version)),
+            ),
             by_name: Some(by_name.into()),
         }
     }
@@ -107,7 +116,9 @@ pub struct Snapshot {
 impl Snapshot {
     /// Creates a snapshot.
     pub fn new(resources: impl IntoIterator<Item = (ResourceType, Resources)>) -> Self {
-        Self { types: resources.into_iter().collect() }
+        Self {
+            types: resources.into_iter().collect(),
+        }
     }
 
     /// Replaces the shared resources of a type, and keeps the added ones.

@@ -79,12 +79,18 @@ const LIMITS: &str = "access_limits";
 const GLOBAL_LIMITS: &str = "access_common_limits";
 const STRICT_LIMITS: &str = "access_strict_limits";
 /// The same for other connections.
-const TCP: [&str; 4] = ["access_log_tcp", "access_deny_tcp", "access_allow_tcp", "access_allow_shared_tcp"];
+const TCP: [&str; 4] = [
+    "access_log_tcp",
+    "access_deny_tcp",
+    "access_allow_tcp",
+    "access_allow_shared_tcp",
+];
 
 /// The filters for HTTP connections.
 pub(crate) fn http_filters() -> impl Iterator<Item = hcm::HttpFilter> {
-    HTTP.into_iter()
-        .map(|(name, types)| http::discovered(name, types.iter().map(|type_url| type_url()).collect()))
+    HTTP.into_iter().map(|(name, types)| {
+        http::discovered(name, types.iter().map(|type_url| type_url()).collect())
+    })
 }
 
 /// Moves the authorizer before JWT validation, as in Istio: a login proxy turns a cookie into the token.
@@ -93,18 +99,28 @@ pub(crate) fn http_filters() -> impl Iterator<Item = hcm::HttpFilter> {
 /// chain with the other order uses the same configurations.
 pub(crate) fn ask_first(filters: &mut Vec<hcm::HttpFilter>) {
     // The names in a waypoint end with the UID of a pod.
-    let position = |name: &str| filters.iter().position(|filter| filter.name.split('/').next() == Some(name));
-    let (Some(jwt), Some(ask)) = (position(JWT), position(EXT_AUTHZ)) else { return };
+    let position = |name: &str| {
+        filters
+            .iter()
+            .position(|filter| filter.name.split('/').next() == Some(name))
+    };
+    let (Some(jwt), Some(ask)) = (position(JWT), position(EXT_AUTHZ)) else {
+        return;
+    };
     let ask = filters.remove(ask);
-    let mark = http::discovered(&ask.name.replacen(EXT_AUTHZ, MARK, 1), vec![HttpFilter::type_url()]);
+    let mark = http::discovered(
+        &ask.name.replacen(EXT_AUTHZ, MARK, 1),
+        vec![HttpFilter::type_url()],
+    );
     filters.insert(jwt, ask);
     filters.insert(jwt, mark);
 }
 
 /// Those that have no counterpart for TCP, for requests on a connection that the rules for TCP have allowed.
 pub(crate) fn token_and_limit_filters() -> impl Iterator<Item = hcm::HttpFilter> {
-    http_filters()
-        .filter(|filter| [JWT, LIMITS, GLOBAL_LIMITS, STRICT_LIMITS].contains(&filter.name.as_str()))
+    http_filters().filter(|filter| {
+        [JWT, LIMITS, GLOBAL_LIMITS, STRICT_LIMITS].contains(&filter.name.as_str())
+    })
 }
 
 /// The name that an HTTP filter has in Istio and in Envoy's documentation.
@@ -118,17 +134,25 @@ pub(crate) fn envoy_name(filter: &str) -> &str {
 }
 
 /// Authorizes and forwards other connections, whose client is known at `stage`.
-pub(crate) fn authorized_tcp_proxy(stage: Stage, proxy: TcpProxy) -> impl Iterator<Item = lds::Filter> {
+pub(crate) fn authorized_tcp_proxy(
+    stage: Stage,
+    proxy: TcpProxy,
+) -> impl Iterator<Item = lds::Filter> {
     tcp_filters(stage).chain([tcp_proxy(stage, proxy)])
 }
 
 pub(crate) fn tcp_filters(stage: Stage) -> impl Iterator<Item = lds::Filter> {
-    TCP.into_iter().map(discovered::<TcpFilter>).chain([discovered::<Gate>(gate_name(stage))])
+    TCP.into_iter()
+        .map(discovered::<TcpFilter>)
+        .chain([discovered::<Gate>(gate_name(stage))])
 }
 
 /// The proxy after [`tcp_filters`].
 pub(crate) fn tcp_proxy(stage: Stage, proxy: TcpProxy) -> lds::Filter {
-    filter("envoy.filters.network.tcp_proxy", &after_gate(stage, log::with_tcp_logs(proxy)))
+    filter(
+        "envoy.filters.network.tcp_proxy",
+        &after_gate(stage, log::with_tcp_logs(proxy)),
+    )
 }
 
 fn gate_name(stage: Stage) -> &'static str {
@@ -152,14 +176,18 @@ impl SecurityFilters {
         let (ir, checks) = (proxy.ir, LazyCell::new(|| proxy.checks()));
         if has_peer_filters(proxy.role) {
             let key = (Arc::clone(&checks.exports), checks.mtls_required.clone());
-            let filters = self.peers.get(Arc::clone(&checks.trust), key, |_| peers::filters(&checks));
+            let filters = self
+                .peers
+                .get(Arc::clone(&checks.trust), key, |_| peers::filters(&checks));
             snapshot.add(ResourceType::Extension, ResourceSet::clone(&filters));
         }
         // A waypoint has the policies of each of its pods instead.
         if !matches!(proxy.role, Role::Waypoint(..)) {
             let input = (Arc::clone(&ir.policies.all), Arc::clone(&ir.authorizers));
             let set = proxy.class().map(|class| ir.policies.set(&class));
-            let filters = self.policies.get(input, set, |_| filters(ir, &checks.policies));
+            let filters = self
+                .policies
+                .get(input, set, |_| filters(ir, &checks.policies));
             snapshot.share(ResourceType::Extension, &filters);
         }
     }
@@ -169,7 +197,9 @@ impl SecurityFilters {
 pub(crate) fn has_peer_filters(role: Role<'_>) -> bool {
     match role {
         Role::Sidecar(_) | Role::Waypoint(..) => true,
-        Role::Ingress(gateway) => gateway.is_some_and(|(_, gateway)| gateway.listeners.accepts_mesh_mtls()),
+        Role::Ingress(gateway) => {
+            gateway.is_some_and(|(_, gateway)| gateway.listeners.accepts_mesh_mtls())
+        }
         Role::Standalone(_) => false,
     }
 }
@@ -185,21 +215,40 @@ fn http_configs(
         // Without a cluster, each check fails.
         ext_authz::filter(
             authorizer,
-            &ir.authorizers.get(name).map_or_else(|| "unknown authorizer".to_owned(), upstream::name),
+            &ir.authorizers
+                .get(name)
+                .map_or_else(|| "unknown authorizer".to_owned(), upstream::name),
         )
     });
     let mut tokens = jwt::filter(&policies.authentications, &policies.jwks);
     // The routes of a gateway can depend on claims.
-    tokens.providers.values_mut().for_each(|provider| provider.clear_route_cache = policies.is_ingress);
+    tokens
+        .providers
+        .values_mut()
+        .for_each(|provider| provider.clear_route_cache = policies.is_ingress);
     let others = [
         extension(JWT, &tokens),
         optional(EXT_AUTHZ, ext_authz.as_ref()),
         extension(LIMITS, &limits::filter(policies, client)),
-        optional(GLOBAL_LIMITS, limits::global_filter(policies, client, false).as_ref()),
-        optional(STRICT_LIMITS, limits::global_filter(policies, client, true).as_ref()),
+        optional(
+            GLOBAL_LIMITS,
+            limits::global_filter(policies, client, false).as_ref(),
+        ),
+        optional(
+            STRICT_LIMITS,
+            limits::global_filter(policies, client, true).as_ref(),
+        ),
     ];
     let [audit, ..] = rules;
-    let mark = || extension(MARK, &HttpFilter { rules: None, ..audit.clone() });
+    let mark = || {
+        extension(
+            MARK,
+            &HttpFilter {
+                rules: None,
+                ..audit.clone()
+            },
+        )
+    };
     [AUDIT, DENY, ALLOW, SHARED]
         .into_iter()
         .zip(rules)
@@ -213,19 +262,35 @@ fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
     let (http, tcp) = rules::filters(policies, &ir.trust().trust_domain);
     let [_audit, enforced @ ..] = &tcp;
     let gates = [Stage::Accept, Stage::Handshake].map(|stage| {
-        extension(gate_name(stage), &gate(stage, enforced.iter().flat_map(|filter| &filter.rules)))
+        extension(
+            gate_name(stage),
+            &gate(stage, enforced.iter().flat_map(|filter| &filter.rules)),
+        )
     });
-    let client = if policies.is_ingress { "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%" } else { PEER };
+    let client = if policies.is_ingress {
+        "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"
+    } else {
+        PEER
+    };
     let http = http_configs(ir, policies, &http, client).into_iter();
-    let tcp = TCP.into_iter().zip(&tcp).map(|(name, filter)| extension(name, filter));
+    let tcp = TCP
+        .into_iter()
+        .zip(&tcp)
+        .map(|(name, filter)| extension(name, filter));
     Resources::shared(
-        http.chain(tcp).chain(gates).map(|filter| (filter.name.clone(), Resource::new(&filter))).collect(),
+        http.chain(tcp)
+            .chain(gates)
+            .map(|filter| (filter.name.clone(), Resource::new(&filter)))
+            .collect(),
     )
 }
 
 /// Envoy's listener waits for all filters. One that does nothing stands for a missing one.
 fn optional<T: Name>(name: &str, filter: Option<&T>) -> TypedExtensionConfig {
-    filter.map_or_else(|| extension(name, &HttpFilter::default()), |filter| extension(name, filter))
+    filter.map_or_else(
+        || extension(name, &HttpFilter::default()),
+        |filter| extension(name, filter),
+    )
 }
 
 #[cfg(test)]

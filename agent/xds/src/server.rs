@@ -80,8 +80,20 @@ impl XdsServer {
 
     /// The service that receives the statistics of the same Envoys.
     pub fn stats(&self, traffic: TrafficCollector) -> EnvoyStats {
-        let Self { connections, config, mesh, stop, .. } = self.clone();
-        EnvoyStats { traffic, connections, config, mesh, stop }
+        let Self {
+            connections,
+            config,
+            mesh,
+            stop,
+            ..
+        } = self.clone();
+        EnvoyStats {
+            traffic,
+            connections,
+            config,
+            mesh,
+            stop,
+        }
     }
 
     fn encoder(&self) -> MutexGuard<'_, Encoder> {
@@ -96,12 +108,18 @@ impl XdsServer {
     /// Also serves sidecars and ingress gateways.
     #[must_use]
     pub fn with_mesh(self, mesh: MeshReceiver) -> Self {
-        Self { mesh: Some(mesh), ..self }
+        Self {
+            mesh: Some(mesh),
+            ..self
+        }
     }
 
     /// The same, and standalone Envoys follow routes and policies.
     #[must_use]
     pub fn with_standalone_mesh(self, mesh: MeshReceiver) -> Self {
-        Self { includes_standalone: true, ..self.with_mesh(mesh) }
+        Self {
+            includes_standalone: true,
+            ..self.with_mesh(mesh)
+        }
     }
 }

@@ -39,7 +39,10 @@ pub struct Outcome<R> {
 
 impl<R> Outcome<R> {
     fn ignored() -> Self {
-        Self { responses: Vec::new(), acknowledgement: None }
+        Self {
+            responses: Vec::new(),
+            acknowledgement: None,
+        }
     }
 }
 
@@ -72,13 +75,19 @@ impl Acknowledgement {
     fn new(kind: ResourceType, version: String, error: Option<&Status>) -> Self {
         match error {
             None => Self::Ack { kind, version },
-            Some(status) => Self::Nack { kind, error: error_text(status).to_owned() },
+            Some(status) => Self::Nack {
+                kind,
+                error: error_text(status).to_owned(),
+            },
         }
     }
 }
 
 fn error_text(status: &Status) -> &str {
-    status.message.get(..status.message.floor_char_boundary(MAX_ERROR_BYTES)).unwrap_or_default()
+    status
+        .message
+        .get(..status.message.floor_char_boundary(MAX_ERROR_BYTES))
+        .unwrap_or_default()
 }
 
 /// For a type without a subscription.

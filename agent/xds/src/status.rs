@@ -44,7 +44,9 @@ pub struct NodeStatus {
 impl NodeStatus {
     /// Why it does not run with its whole configuration.
     pub fn problem(&self) -> Option<&String> {
-        self.rejection.as_ref().or_else(|| self.rejecting.values().next())
+        self.rejection
+            .as_ref()
+            .or_else(|| self.rejecting.values().next())
     }
 }
 
@@ -99,7 +101,12 @@ impl XdsStatus {
     /// The number of connected Envoys, and of those whose configuration has been outdated for at least `time`.
     pub(crate) fn count_outdated(&self, time: Duration) -> (usize, usize) {
         let nodes = &self.0.borrow().nodes;
-        let is_outdated = |entry: &&Entry| entry.status.outdated_since.is_some_and(|at| at.elapsed() >= time);
+        let is_outdated = |entry: &&Entry| {
+            entry
+                .status
+                .outdated_since
+                .is_some_and(|at| at.elapsed() >= time)
+        };
         (nodes.len(), nodes.values().filter(is_outdated).count())
     }
 
@@ -132,9 +139,15 @@ impl XdsStatus {
 
     /// Waits until an Envoy has accepted all resources of a configuration, or of a later one.
     pub async fn wait_applied(&self, node: &str, sequence: u64) -> NodeStatus {
-        let applied =
-            |nodes: &Nodes| nodes.get(node).is_some_and(|status| status.applied_sequence >= sequence);
-        self.wait_for(applied).await.remove(node).unwrap_or_default()
+        let applied = |nodes: &Nodes| {
+            nodes
+                .get(node)
+                .is_some_and(|status| status.applied_sequence >= sequence)
+        };
+        self.wait_for(applied)
+            .await
+            .remove(node)
+            .unwrap_or_default()
     }
 
     /// Adds the stream of an Envoy or a node proxy; `None` if there are already [`MAX_NODES`] others.
@@ -146,25 +159,49 @@ impl XdsStatus {
             }
             table.streams += 1;
             let connected_at = Some(Instant::now());
-            let status = NodeStatus { connected_at, version, ..NodeStatus::default() };
-            let entry = Entry { stream: table.streams, status };
+            let status = NodeStatus {
+                connected_at,
+                version,
+                ..NodeStatus::default()
+            };
+            let entry = Entry {
+                stream: table.streams,
+                status,
+            };
             added = Some(entry.stream);
             table.nodes.insert(node.to_owned(), entry);
         });
-        added.map(|stream| StreamStatus { table: self.clone(), node: node.to_owned(), stream })
+        added.map(|stream| StreamStatus {
+            table: self.clone(),
+            node: node.to_owned(),
+            stream,
+        })
     }
 }
 
 fn copy_nodes(table: &Table) -> Nodes {
-    table.nodes.iter().map(|(node, entry)| (node.clone(), entry.status.clone())).collect()
+    table
+        .nodes
+        .iter()
+        .map(|(node, entry)| (node.clone(), entry.status.clone()))
+        .collect()
 }
 
 impl StreamStatus {
     /// Records the report of a node proxy.
     pub fn report(&self, applied_sequence: Option<u64>, problem: Option<String>) {
-        self.record(None, Progress { applied: applied_sequence, trusted: applied_sequence });
+        self.record(
+            None,
+            Progress {
+                applied: applied_sequence,
+                trusted: applied_sequence,
+            },
+        );
         self.modify(|status| {
-            status.rejecting = problem.iter().map(|problem| ("node", problem.clone())).collect();
+            status.rejecting = problem
+                .iter()
+                .map(|problem| ("node", problem.clone()))
+                .collect();
             status.last_error = problem;
             true
         });
@@ -188,7 +225,10 @@ impl StreamStatus {
     /// `change` returns whether watchers must know of it.
     fn modify(&self, change: impl FnOnce(&mut NodeStatus) -> bool) {
         self.table.0.send_if_modified(|table| {
-            let entry = table.nodes.get_mut(&self.node).filter(|entry| entry.stream == self.stream);
+            let entry = table
+                .nodes
+                .get_mut(&self.node)
+                .filter(|entry| entry.stream == self.stream);
             entry.is_some_and(|entry| change(&mut entry.status))
         });
     }
@@ -228,7 +268,10 @@ impl StreamStatus {
 impl Drop for StreamStatus {
     fn drop(&mut self) {
         self.table.0.send_if_modified(|table| {
-            let is_current = table.nodes.get(&self.node).is_some_and(|entry| entry.stream == self.stream);
+            let is_current = table
+                .nodes
+                .get(&self.node)
+                .is_some_and(|entry| entry.stream == self.stream);
             if is_current {
                 table.nodes.remove(&self.node);
             }

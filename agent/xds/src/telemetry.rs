@@ -60,8 +60,15 @@ impl Settings {
         workload: &WorkloadInfo,
         cluster: &ClusterId,
     ) -> Self {
-        let settings = Self { client, server, origin: None };
-        let origin = settings.collectors().next().map(|_| (workload.clone(), cluster.clone()));
+        let settings = Self {
+            client,
+            server,
+            origin: None,
+        };
+        let origin = settings
+            .collectors()
+            .next()
+            .map(|_| (workload.clone(), cluster.clone()));
         Self { origin, ..settings }
     }
 
@@ -81,7 +88,10 @@ impl Settings {
     fn tags(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.origin.iter().flat_map(|(workload, cluster)| {
             [
-                ("istio.canonical_service", workload.canonical_service.as_str()),
+                (
+                    "istio.canonical_service",
+                    workload.canonical_service.as_str(),
+                ),
                 ("istio.canonical_revision", &workload.canonical_revision),
                 ("istio.namespace", &workload.namespace),
                 ("istio.cluster_id", cluster.as_str()),
@@ -99,7 +109,13 @@ pub(crate) fn service_metadata(service: &str) -> Metadata {
 /// subject of its certificate.
 pub(crate) fn peer_metadata(workload: Option<&WorkloadInfo>, cluster: &ClusterId) -> Metadata {
     let unknown = WorkloadInfo::default();
-    metadata("peer", &format!("description={}", workload.unwrap_or(&unknown).description(cluster)))
+    metadata(
+        "peer",
+        &format!(
+            "description={}",
+            workload.unwrap_or(&unknown).description(cluster)
+        ),
+    )
 }
 
 fn metadata(key: &str, value: &str) -> Metadata {
@@ -134,7 +150,10 @@ pub(crate) fn instrument(listener: &Resource, versions: &[&Settings]) -> Resourc
         }
     }
     listener.filter_chains = chains.into_values().collect();
-    listener.filter_chain_matcher.iter_mut().for_each(|matcher| selection::rename(matcher, &selected));
+    listener
+        .filter_chain_matcher
+        .iter_mut()
+        .for_each(|matcher| selection::rename(matcher, &selected));
     Resource::new(&listener)
 }
 
@@ -149,25 +168,55 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
         (Mode::Server, _) => (&settings.server, Destination::Application),
     };
     let is_forwarded = chain.name == waypoint::POD;
-    let client = if is_forwarded { security::forwarded::CLIENT } else { security::PEER };
-    let last = chain.filters.last_mut().and_then(|filter| filter.config_type.as_mut());
-    let Some(lds::filter::ConfigType::TypedConfig(proxy)) = last else { return chain };
+    let client = if is_forwarded {
+        security::forwarded::CLIENT
+    } else {
+        security::PEER
+    };
+    let last = chain
+        .filters
+        .last_mut()
+        .and_then(|filter| filter.config_type.as_mut());
+    let Some(lds::filter::ConfigType::TypedConfig(proxy)) = last else {
+        return chain;
+    };
     edit(proxy, |manager: &mut HttpConnectionManager| {
-        manager.access_log.extend(metrics::http(&signals.metrics, destination));
-        manager.access_log.extend(logs::loggers(signals, settings, client, AccessLogType::DownstreamEnd));
-        manager.tracing = signals.tracing.as_ref().map(|tracing| tracing::config(tracing, settings));
+        manager
+            .access_log
+            .extend(metrics::http(&signals.metrics, destination));
+        manager.access_log.extend(logs::loggers(
+            signals,
+            settings,
+            client,
+            AccessLogType::DownstreamEnd,
+        ));
+        manager.tracing = signals
+            .tracing
+            .as_ref()
+            .map(|tracing| tracing::config(tracing, settings));
     });
     edit(proxy, |proxy: &mut TcpProxy| {
         for log in &mut proxy.access_log {
-            log.filter =
-                log.filter.take().map(|filter| both(not_at(&[AccessLogType::TcpUpstreamConnected]), filter));
+            log.filter = log
+                .filter
+                .take()
+                .map(|filter| both(not_at(&[AccessLogType::TcpUpstreamConnected]), filter));
         }
         let options = proxy.access_log_options.get_or_insert_default();
         options.flush_access_log_on_connected = true;
-        let interval = options.access_log_flush_interval.get_or_insert_with(|| duration(TCP_INTERVAL));
+        let interval = options
+            .access_log_flush_interval
+            .get_or_insert_with(|| duration(TCP_INTERVAL));
         let interval = Duration::try_from(*interval).unwrap_or_default();
-        proxy.access_log.extend(metrics::tcp(&signals.metrics, destination, interval));
-        proxy.access_log.extend(logs::loggers(signals, settings, client, AccessLogType::TcpConnectionEnd));
+        proxy
+            .access_log
+            .extend(metrics::tcp(&signals.metrics, destination, interval));
+        proxy.access_log.extend(logs::loggers(
+            signals,
+            settings,
+            client,
+            AccessLogType::TcpConnectionEnd,
+        ));
     });
     chain.name = format!("{}#{:.8}", chain.name, Resource::new(&proxy.value).version);
     if mode == Mode::Server && !is_forwarded {
@@ -177,7 +226,10 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
 }
 
 /// Changes a packed message if it has the type `M`.
-pub(crate) fn edit<M: Message + Name + Default>(packed: &mut prost_types::Any, change: impl FnOnce(&mut M)) {
+pub(crate) fn edit<M: Message + Name + Default>(
+    packed: &mut prost_types::Any,
+    change: impl FnOnce(&mut M),
+) {
     if let Ok(mut message) = packed.to_msg::<M>() {
         change(&mut message);
         *packed = any(&message);

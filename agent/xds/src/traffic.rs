@@ -53,7 +53,14 @@ impl TrafficCollector {
     pub fn add_from_node(&self, ir: &Ir, proxy: &str, mut report: TrafficReport) {
         nodes::retain_own(&mut report, ir, proxy);
         let (namespace, name) = proxy.split_once('/').unwrap_or(("", proxy));
-        self.demand.record_traffic(Reporter { namespace, name, interval: PROXY_INTERVAL }, &report);
+        self.demand.record_traffic(
+            Reporter {
+                namespace,
+                name,
+                interval: PROXY_INTERVAL,
+            },
+            &report,
+        );
         self.add_from(WorkloadId::new(None, namespace, name), &report);
     }
 
@@ -62,12 +69,22 @@ impl TrafficCollector {
             return;
         }
         let (mut collected, mut changed) = (self.lock(), false);
-        collected.by_reporter.entry(reporter).or_default().add(report);
-        collected.failing.retain(|_, failing| failing.last.elapsed() < FAILURE_LIFETIME);
+        collected
+            .by_reporter
+            .entry(reporter)
+            .or_default()
+            .add(report);
+        collected
+            .failing
+            .retain(|_, failing| failing.last.elapsed() < FAILURE_LIFETIME);
         for (service, stats) in report.by_service() {
             changed |= collected.track((service.clone(), None), &stats, stats.failure());
         }
-        for (import, stats) in report.imports.iter().filter(|((_, target), _)| target.is_some()) {
+        for (import, stats) in report
+            .imports
+            .iter()
+            .filter(|((_, target), _)| target.is_some())
+        {
             let failure = stats.is_refused().then_some((Cause::ConnectionsFail, true));
             changed |= collected.track(import.clone(), stats, failure);
         }
@@ -78,7 +95,9 @@ impl TrafficCollector {
 
     /// Removes and returns all traffic. Reporters with few edges come first, so that a pod that invents peers does not displace them.
     pub fn take(&self) -> TrafficReport {
-        let mut reports: Vec<_> = std::mem::take(&mut self.lock().by_reporter).into_values().collect();
+        let mut reports: Vec<_> = std::mem::take(&mut self.lock().by_reporter)
+            .into_values()
+            .collect();
         reports.sort_by_key(|report| report.edges.len());
         let mut sum = TrafficReport::default();
         reports.iter().for_each(|report| sum.add(report));
@@ -88,8 +107,10 @@ impl TrafficCollector {
     /// The targets that have accepted no connection, and for how long, in milliseconds.
     pub fn failing_targets(&self) -> BTreeMap<(ServiceId, ClusterId), u64> {
         let collected = self.lock();
-        let current =
-            collected.failing.iter().filter(|(_, failing)| failing.last.elapsed() < FAILURE_LIFETIME);
+        let current = collected
+            .failing
+            .iter()
+            .filter(|(_, failing)| failing.last.elapsed() < FAILURE_LIFETIME);
         let targets = current.filter_map(|((service, target), failing)| {
             let millis = u64::try_from(failing.since.elapsed().as_millis()).unwrap_or(u64::MAX);
             Some(((service.clone(), target.clone()?), millis))
@@ -99,7 +120,9 @@ impl TrafficCollector {
 
     /// Forgets earlier failures, because the east-west gateways of `cluster` are reachable again.
     pub fn recovered(&self, cluster: &ClusterId) {
-        self.lock().failing.retain(|(_, target), _| target.as_ref().is_some_and(|target| target != cluster));
+        self.lock()
+            .failing
+            .retain(|(_, target), _| target.as_ref().is_some_and(|target| target != cluster));
     }
 
     /// Waits until the failures change. For one waiting task.
@@ -108,19 +131,33 @@ impl TrafficCollector {
     }
 
     fn lock(&self) -> MutexGuard<'_, Collected> {
-        self.collected.lock().unwrap_or_else(PoisonError::into_inner)
+        self.collected
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Collected {
     /// Returns whether the state of the import has changed. Only new traffic ends a failure.
-    fn track(&mut self, import: ImportKey, stats: &TrafficStats, failure: Option<(Cause, bool)>) -> bool {
+    fn track(
+        &mut self,
+        import: ImportKey,
+        stats: &TrafficStats,
+        failure: Option<(Cause, bool)>,
+    ) -> bool {
         let Some(failure) = failure else {
             return stats.calls() > 0 && self.failing.remove(&import).is_some();
         };
         let now = Instant::now();
         let since = self.failing.get(&import).map_or(now, |before| before.since);
-        let before = self.failing.insert(import, Failing { failure, since, last: now });
+        let before = self.failing.insert(
+            import,
+            Failing {
+                failure,
+                since,
+                last: now,
+            },
+        );
         before.is_none_or(|before| before.failure != failure)
     }
 }
@@ -139,9 +176,16 @@ mod tests {
     fn reporter_with_too_many_edges_displaces_no_other() {
         let collector = TrafficCollector::default();
         for (client, hosts) in [("demo/a", MAX_EDGES + 1), ("demo/b", 1)] {
-            let edges =
-                (0..hosts).map(|host| (edge(client, &host.to_string(), "").into(), TrafficStats::default()));
-            let report = TrafficReport { edges: edges.collect(), ..TrafficReport::default() };
+            let edges = (0..hosts).map(|host| {
+                (
+                    edge(client, &host.to_string(), "").into(),
+                    TrafficStats::default(),
+                )
+            });
+            let report = TrafficReport {
+                edges: edges.collect(),
+                ..TrafficReport::default()
+            };
             collector.add_from(edge(client, "", "").source, &report);
         }
         let sum = collector.take();
@@ -155,9 +199,15 @@ mod tests {
         let collector = TrafficCollector::default();
         let key = (testing::parse::<ServiceId>("demo/a"), None);
         for (failed_connections, expected) in [(0, false), (1, true), (1, false), (0, true)] {
-            let stats = TrafficStats { connections: 1, failed_connections, ..TrafficStats::default() };
+            let stats = TrafficStats {
+                connections: 1,
+                failed_connections,
+                ..TrafficStats::default()
+            };
             collector.add(&testing::measured_imports([(key.clone(), stats)]).traffic);
-            let announced = timeout(Duration::from_millis(1), collector.failures_changed()).await.is_ok();
+            let announced = timeout(Duration::from_millis(1), collector.failures_changed())
+                .await
+                .is_ok();
             assert_eq!(announced, expected);
         }
         assert_eq!(collector.take().imports[&key].connections, 4);
@@ -167,21 +217,43 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn target_fails_until_it_accepts_a_connection() {
         let collector = TrafficCollector::default();
-        let (service, west) = (testing::parse::<ServiceId>("demo/a"), testing::parse::<ClusterId>("west"));
+        let (service, west) = (
+            testing::parse::<ServiceId>("demo/a"),
+            testing::parse::<ClusterId>("west"),
+        );
         let report = |connections, failed_attempts| {
-            let stats = TrafficStats { connections, failed_attempts, ..TrafficStats::default() };
+            let stats = TrafficStats {
+                connections,
+                failed_attempts,
+                ..TrafficStats::default()
+            };
+            collector.add(
+                &testing::measured_imports([((service.clone(), Some(west.clone())), stats)])
+                    .traffic,
+            );
             collector
-                .add(&testing::measured_imports([((service.clone(), Some(west.clone())), stats)]).traffic);
-            collector.failing_targets().into_values().collect::<Vec<_>>()
+                .failing_targets()
+                .into_values()
+                .collect::<Vec<_>>()
         };
         assert_eq!(report(3, 0), [0_u64; 0]);
         assert_eq!(report(0, 1), [0]);
         tokio::time::advance(Duration::from_secs(2)).await;
         assert_eq!(report(0, 1), [2_000]);
         assert_eq!(report(1, 0), [0_u64; 0]);
-        let errors = TrafficStats { requests: 9, failed_requests: 9, ..TrafficStats::default() };
-        collector.add(&testing::measured_imports([((service.clone(), Some(west.clone())), errors)]).traffic);
-        assert_eq!(collector.failing_targets(), [].into(), "requests that fail have reached the target");
+        let errors = TrafficStats {
+            requests: 9,
+            failed_requests: 9,
+            ..TrafficStats::default()
+        };
+        collector.add(
+            &testing::measured_imports([((service.clone(), Some(west.clone())), errors)]).traffic,
+        );
+        assert_eq!(
+            collector.failing_targets(),
+            [].into(),
+            "requests that fail have reached the target"
+        );
         report(0, 1);
         collector.recovered(&west);
         assert_eq!(collector.failing_targets(), [].into());

@@ -49,13 +49,21 @@ pub(crate) fn name(id: &BackendId) -> String {
         (None, Domain::Cluster) => format!("{port}.{}.{}", service.name, service.namespace),
         (None, _) => format!("{}:{port}", id.host()),
     };
-    let base = id.entry_namespace.iter().fold(base, |base, namespace| format!("{base}@{namespace}"));
-    id.subset.iter().fold(base, |base, subset| format!("{base}/{subset}"))
+    let base = id
+        .entry_namespace
+        .iter()
+        .fold(base, |base, namespace| format!("{base}@{namespace}"));
+    id.subset
+        .iter()
+        .fold(base, |base, subset| format!("{base}/{subset}"))
 }
 
 /// That name, and one for each other address: a sidecar requests a cluster by the original destination of a connection.
 pub(crate) fn names(Backend { id, port, .. }: &Backend) -> impl Iterator<Item = String> {
-    let others = port.vip.iter().filter(|address| id.subset.is_none() && Some(**address) != id.address);
+    let others = port
+        .vip
+        .iter()
+        .filter(|address| id.subset.is_none() && Some(**address) != id.address);
     [name(id)]
         .into_iter()
         .chain(others.map(|address| SocketAddr::new(*address, id.port.port.get()).to_string()))
@@ -63,26 +71,40 @@ pub(crate) fn names(Backend { id, port, .. }: &Backend) -> impl Iterator<Item = 
 
 /// The clusters of a sidecar for a backend.
 pub(crate) fn for_sidecars(backend: &Backend) -> Vec<Upstream> {
-    names(backend).map(|name| Upstream::new(name, backend, ClientKind::Sidecar)).collect()
+    names(backend)
+        .map(|name| Upstream::new(name, backend, ClientKind::Sidecar))
+        .collect()
 }
 
 /// The clusters and the endpoints.
 pub(crate) fn by_type<'a>(all: impl Iterator<Item = &'a Upstream> + Clone) -> [ResourceSet; 2] {
-    let clusters = all.clone().map(|one| (one.name.clone(), one.cluster.clone()));
-    [clusters.collect(), all.filter_map(|one| Some((one.name.clone(), one.endpoints.clone()?))).collect()]
+    let clusters = all
+        .clone()
+        .map(|one| (one.name.clone(), one.cluster.clone()));
+    [
+        clusters.collect(),
+        all.filter_map(|one| Some((one.name.clone(), one.endpoints.clone()?)))
+            .collect(),
+    ]
 }
 
 impl Upstream {
     /// A cluster that needs no EDS.
     pub(crate) fn inline(cluster: &Cluster) -> Self {
-        Self { name: cluster.name.clone(), cluster: Resource::new(cluster), endpoints: None }
+        Self {
+            name: cluster.name.clone(),
+            cluster: Resource::new(cluster),
+            endpoints: None,
+        }
     }
 
     /// Envoy closes connections to it. It would ask the agent for a missing cluster.
     pub(crate) fn without_endpoints(name: &str) -> Self {
         let mut cluster = cluster::base(name.to_owned(), DiscoveryType::Static);
-        cluster.load_assignment =
-            Some(ClusterLoadAssignment { cluster_name: name.to_owned(), ..Default::default() });
+        cluster.load_assignment = Some(ClusterLoadAssignment {
+            cluster_name: name.to_owned(),
+            ..Default::default()
+        });
         Self::inline(&cluster)
     }
 
@@ -92,16 +114,26 @@ impl Upstream {
             Discovery::Static if proxy == ClientKind::WithoutMesh => {
                 Some(Resource::new(&endpoint::assignment(name.clone(), port)))
             }
-            Discovery::Static => Some(Resource::new(&endpoint::of_backend(name.clone(), backend, None))),
+            Discovery::Static => Some(Resource::new(&endpoint::of_backend(
+                name.clone(),
+                backend,
+                None,
+            ))),
             _ => None,
         };
-        Self { name, cluster: Resource::new(&cluster), endpoints }
+        Self {
+            name,
+            cluster: Resource::new(&cluster),
+            endpoints,
+        }
     }
 }
 
 /// The cluster `name` for a backend.
 fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
-    let Backend { id, port, policy, .. } = backend;
+    let Backend {
+        id, port, policy, ..
+    } = backend;
     let alpn = alpn(backend, proxy);
     let path = if backend.spans_clusters {
         Path::of_import(port, backend.has_gateway_target, alpn)
@@ -131,10 +163,14 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
         if let Some(plaintext) = sockets.find(|socket| socket.name == tls::PLAIN) {
             plaintext.transport_socket = origination;
         }
-    } else if proxy == ClientKind::Sidecar && port.app == AppProtocol::Http && id.domain != Domain::External {
+    } else if proxy == ClientKind::Sidecar
+        && port.app == AppProtocol::Http
+        && id.domain != Domain::External
+    {
         // Requests keep their version: many ports with the name `http` also serve gRPC.
         let limits = policy.limits.clone().unwrap_or_default();
-        cluster.typed_extension_protocol_options = cluster::protocol(AppProtocol::Undeclared, path, &limits);
+        cluster.typed_extension_protocol_options =
+            cluster::protocol(AppProtocol::Undeclared, path, &limits);
     }
     discovery::apply(backend, &mut cluster);
     if let Some(version) = policy.proxy_protocol
@@ -148,7 +184,9 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
 /// Tells the sidecar of an endpoint that it gets HTTP.
 fn alpn(backend: &Backend, proxy: ClientKind) -> &'static [&'static str] {
     match (backend.port.app, backend.id.domain) {
-        _ if matches!(proxy, ClientKind::Standalone | ClientKind::WithoutMesh) => &tls::ALPN_UPSTREAM,
+        _ if matches!(proxy, ClientKind::Standalone | ClientKind::WithoutMesh) => {
+            &tls::ALPN_UPSTREAM
+        }
         (AppProtocol::Http, _) => &["http/1.1", "istio"],
         (AppProtocol::Http2, _) => &["h2", "istio"],
         // Envoy names the detected version itself.

@@ -33,7 +33,8 @@ struct Entry {
 impl Table {
     fn entry(&mut self, workload: &str) -> &mut Entry {
         if self.workloads.len() >= MAX_WORKLOADS && !self.workloads.contains_key(workload) {
-            self.workloads.retain(|_, entry| entry.names.receiver_count() > 0);
+            self.workloads
+                .retain(|_, entry| entry.names.receiver_count() > 0);
         }
         self.workloads.entry(workload.to_owned()).or_default()
     }
@@ -87,11 +88,21 @@ impl UsedClusters {
     /// Waits for changes after the one with the number `after`, and replaces that number. Returns at most `max` workloads. Cancel-safe.
     pub async fn changes(&self, after: &mut u64, max: usize) -> Vec<(String, ClusterNames)> {
         // Cannot fail: `self` holds the sender.
-        let _ = self.0.subscribe().wait_for(|table| table.last_change > *after).await;
+        let _ = self
+            .0
+            .subscribe()
+            .wait_for(|table| table.last_change > *after)
+            .await;
         let table = self.0.borrow();
-        let mut changed: Vec<_> = table.workloads.iter().filter(|(_, entry)| entry.change > *after).collect();
+        let mut changed: Vec<_> = table
+            .workloads
+            .iter()
+            .filter(|(_, entry)| entry.change > *after)
+            .collect();
         changed.sort_by_key(|(_, entry)| entry.change);
-        *after = changed.get(max).map_or(table.last_change, |(_, entry)| entry.change - 1);
+        *after = changed
+            .get(max)
+            .map_or(table.last_change, |(_, entry)| entry.change - 1);
         changed
             .into_iter()
             .take(max)
@@ -129,9 +140,17 @@ mod tests {
         }
         let mut next = || {
             let changes = used.changes(&mut after, 2).now_or_never();
-            changes
-                .map(|changes| changes.into_iter().map(|(workload, _)| workload).collect::<Vec<_>>().join(""))
+            changes.map(|changes| {
+                changes
+                    .into_iter()
+                    .map(|(workload, _)| workload)
+                    .collect::<Vec<_>>()
+                    .join("")
+            })
         };
-        assert_eq!([next(), next(), next()], [Some("cb".to_owned()), Some("a".to_owned()), None]);
+        assert_eq!(
+            [next(), next(), next()],
+            [Some("cb".to_owned()), Some("a".to_owned()), None]
+        );
     }
 }

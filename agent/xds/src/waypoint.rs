@@ -52,36 +52,57 @@ impl WaypointBuilder {
         ipv6: bool,
     ) -> Snapshot {
         let settings = ir.policies.all.http;
-        let ids = waypoint.pods.iter().map(|(uid, pod)| (uid.clone(), (pod.id.clone(), settings)));
-        let pods = self.pods.update(ids, |uid, (id, settings)| PodResources::new(uid, id, *settings));
-        let of_pods = waypoint.pods.iter().map(|(uid, pod)| (uid.clone(), ir.checks(pod).policies));
-        let of_ports = waypoint.routed.iter().map(|(id, class)| (service_name(id), ir.policies.get(class)));
+        let ids = waypoint
+            .pods
+            .iter()
+            .map(|(uid, pod)| (uid.clone(), (pod.id.clone(), settings)));
+        let pods = self.pods.update(ids, |uid, (id, settings)| {
+            PodResources::new(uid, id, *settings)
+        });
+        let of_pods = waypoint
+            .pods
+            .iter()
+            .map(|(uid, pod)| (uid.clone(), ir.checks(pod).policies));
+        let of_ports = waypoint
+            .routed
+            .iter()
+            .map(|(id, class)| (service_name(id), ir.policies.get(class)));
         let policies: BTreeMap<_, _> = of_pods
             .chain(of_ports)
             .map(|(key, policies)| (key, (policies, Arc::clone(&ir.authorizers))))
             .collect();
         let filters = self.filters.update(policies, |key, (policies, _)| {
-            let encode =
-                if waypoint.pods.contains_key(key) { forwarded::filters } else { forwarded::routing_filters };
+            let encode = if waypoint.pods.contains_key(key) {
+                forwarded::filters
+            } else {
+                forwarded::routing_filters
+            };
             encode(ir, policies, key)
         });
 
-        let authorizers = ir
-            .authorizers
-            .values()
-            .filter_map(|id| Some((upstream::name(id), ir.provider_backend(id)?.as_ref().clone())));
-        let backends: BTreeMap<_, _> =
-            routing::backends(ir, namespace, waypoint).chain(authorizers).collect();
-        let upstreams = self
-            .upstreams
-            .update(backends, |name, backend| Upstream::new(name.clone(), backend, ClientKind::Sidecar));
+        let authorizers = ir.authorizers.values().filter_map(|id| {
+            Some((
+                upstream::name(id),
+                ir.provider_backend(id)?.as_ref().clone(),
+            ))
+        });
+        let backends: BTreeMap<_, _> = routing::backends(ir, namespace, waypoint)
+            .chain(authorizers)
+            .collect();
+        let upstreams = self.upstreams.update(backends, |name, backend| {
+            Upstream::new(name.clone(), backend, ClientKind::Sidecar)
+        });
         let routed = upstreams.iter().map(|(_, upstream)| upstream.as_ref());
         let [clusters, endpoints] =
             upstream::by_type(routed.chain(pods.iter().flat_map(|(_, pod)| &pod.clusters)));
 
-        let tunnels = pods.iter().map(|(uid, pod)| (pod_name(uid), pod.tunnel.clone()));
+        let tunnels = pods
+            .iter()
+            .map(|(uid, pod)| (pod_name(uid), pod.tunnel.clone()));
         let chains: Vec<_> = tunnels.chain(routing::chains(waypoint)).collect();
-        let by_name = chains.iter().map(|(name, selected)| (name.clone(), chain(&selected.name)));
+        let by_name = chains
+            .iter()
+            .map(|(name, selected)| (name.clone(), chain(&selected.name)));
         let matcher = tree(&ServerNameInput {}, prefixes(by_name), None);
         let entry = Listener {
             name: LISTENER.to_owned(),
@@ -92,21 +113,28 @@ impl WaypointBuilder {
             tcp_keepalive: Some(KEEPALIVE),
             ..Listener::default()
         };
-        let listeners = pods
-            .iter()
-            .map(|(_, pod)| pod.listener.clone())
-            .chain([(LISTENER.to_owned(), Resource::new(&http::settings::apply(entry, settings)))]);
+        let listeners = pods.iter().map(|(_, pod)| pod.listener.clone()).chain([(
+            LISTENER.to_owned(),
+            Resource::new(&http::settings::apply(entry, settings)),
+        )]);
         let resources = [
             (ResourceType::Listener, listeners.collect()),
             (
                 ResourceType::Route,
-                [(routing::NAME.to_owned(), Resource::new(&routing::routes(ir, namespace, waypoint)))].into(),
+                [(
+                    routing::NAME.to_owned(),
+                    Resource::new(&routing::routes(ir, namespace, waypoint)),
+                )]
+                .into(),
             ),
             (ResourceType::Cluster, clusters),
             (ResourceType::Endpoint, endpoints),
             (
                 ResourceType::Extension,
-                filters.iter().flat_map(|(_, filters)| ByName::clone(filters)).collect(),
+                filters
+                    .iter()
+                    .flat_map(|(_, filters)| ByName::clone(filters))
+                    .collect(),
             ),
         ];
         Snapshot::new(resources.map(|(kind, by_name)| (kind, Resources::shared(by_name))))

@@ -102,7 +102,12 @@ pub struct AgentConnection {
 
 impl AgentEndpoint {
     /// The files apply only to TLS. Without `domain`, the CA file must name the trust domain.
-    pub fn new(address: &AgentAddress, ca: &Path, token: &Path, domain: Option<&TrustDomain>) -> Self {
+    pub fn new(
+        address: &AgentAddress,
+        ca: &Path,
+        token: &Path,
+        domain: Option<&TrustDomain>,
+    ) -> Self {
         match address {
             AgentAddress::Local(address) => Self::Local(address.clone()),
             AgentAddress::Https(address) => Self::Tls(Arc::new(TlsEndpoint {
@@ -141,9 +146,14 @@ impl AgentEndpoint {
             Self::Tls(endpoint) => {
                 let pem = endpoint.read_ca().await?;
                 let channel = endpoint.channel(&pem, own)?;
-                let channel =
-                    InterceptedService::new(channel, TokenInterceptor::file(endpoint.token.clone()));
-                Ok(AgentConnection { channel, ca: Some((Arc::clone(endpoint), pem)) })
+                let channel = InterceptedService::new(
+                    channel,
+                    TokenInterceptor::file(endpoint.token.clone()),
+                );
+                Ok(AgentConnection {
+                    channel,
+                    ca: Some((Arc::clone(endpoint), pem)),
+                })
             }
         }
     }
@@ -154,7 +164,9 @@ impl AgentConnection {
     pub fn ca_replaced(&self) -> impl Future<Output = ()> + use<> {
         let ca = self.ca.clone();
         async move {
-            let Some((endpoint, trusted)) = ca else { return std::future::pending().await };
+            let Some((endpoint, trusted)) = ca else {
+                return std::future::pending().await;
+            };
             loop {
                 tokio::time::sleep(CA_CHECK_INTERVAL).await;
                 match endpoint.read_ca().await {
@@ -172,7 +184,8 @@ impl AgentConnection {
 impl TlsEndpoint {
     async fn read_ca(&self) -> Result<Vec<u8>, AgentConnectionError> {
         let path = self.ca.clone();
-        let read = tokio::task::spawn_blocking(move || files::read_bounded(&path, MAX_CA_BYTES)).await;
+        let read =
+            tokio::task::spawn_blocking(move || files::read_bounded(&path, MAX_CA_BYTES)).await;
         match read {
             Ok(Ok(pem)) => Ok(pem),
             Ok(Err(error)) if error.kind() == io::ErrorKind::NotFound => {
@@ -185,7 +198,10 @@ impl TlsEndpoint {
     }
 
     fn channel(&self, pem: &[u8], own: Option<Bundle>) -> Result<Channel, AgentConnectionError> {
-        let invalid = |source| AgentConnectionError::InvalidCaFile { path: self.ca.clone(), source };
+        let invalid = |source| AgentConnectionError::InvalidCaFile {
+            path: self.ca.clone(),
+            source,
+        };
         let pem = String::from_utf8_lossy(pem);
         let domain_in_file = domain_in_pem(&pem).map_err(invalid)?;
         let domain = self
@@ -196,10 +212,15 @@ impl TlsEndpoint {
         let bundle = bundle_from_pem(&domain, &pem).map_err(invalid)?;
         let (mut bundles, problems) = BundleSet::from_bundles([&bundle]);
         if bundles.get(&domain).is_none_or(<[_]>::is_empty) {
-            let reason = problems
-                .first()
-                .map_or_else(|| "the file is empty".to_owned(), |(_, reason)| reason.to_string());
-            return Err(AgentConnectionError::NoCaForDomain { path: self.ca.clone(), domain, reason });
+            let reason = problems.first().map_or_else(
+                || "the file is empty".to_owned(),
+                |(_, reason)| reason.to_string(),
+            );
+            return Err(AgentConnectionError::NoCaForDomain {
+                path: self.ca.clone(),
+                domain,
+                reason,
+            });
         }
         // A rotation reaches the configuration before the CA file. The bundle of the configuration is only used if it
         // knows all CAs in the file, so that replacing the file takes effect.
@@ -214,8 +235,17 @@ impl TlsEndpoint {
             authorize: Arc::new(AllowOnly(infra::cluster_agent_id(&domain))),
         };
         // The proxy has no certificate yet when it first connects, so the token authenticates it.
-        let tls = client_config(ClientTls { identity: None, server, alpn: vec![b"h2".to_vec()] });
+        let tls = client_config(ClientTls {
+            identity: None,
+            server,
+            alpn: vec![b"h2".to_vec()],
+        });
         let tls = tls.map_err(AgentConnectionError::Setup)?;
-        Ok(connect_tls_with(self.timeouts, &self.authority, tls, self.server_name.clone()))
+        Ok(connect_tls_with(
+            self.timeouts,
+            &self.authority,
+            tls,
+            self.server_name.clone(),
+        ))
     }
 }

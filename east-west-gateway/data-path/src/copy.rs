@@ -55,18 +55,44 @@ where
     let (mut up, mut down) = (Transfer::default(), Transfer::default());
     let mut linger: Option<Box<[Pin<Box<Sleep>>; 2]>> = None;
     poll_fn(move |cx| {
-        let is_up_done =
-            up.poll(cx, client, server, &|bytes| moved(Direction::ToServer, bytes), down.step)?.is_ready();
-        let is_down_done =
-            down.poll(cx, server, client, &|bytes| moved(Direction::ToClient, bytes), up.step)?.is_ready();
+        let is_up_done = up
+            .poll(
+                cx,
+                client,
+                server,
+                &|bytes| moved(Direction::ToServer, bytes),
+                down.step,
+            )?
+            .is_ready();
+        let is_down_done = down
+            .poll(
+                cx,
+                server,
+                client,
+                &|bytes| moved(Direction::ToClient, bytes),
+                up.step,
+            )?
+            .is_ready();
         let is_done = is_up_done && is_down_done;
         if up.step != Step::Broken && down.step != Step::Broken {
-            return if is_done { Poll::Ready(Ok(())) } else { Poll::Pending };
+            return if is_done {
+                Poll::Ready(Ok(()))
+            } else {
+                Poll::Pending
+            };
         }
         if !is_done {
             let start = || Box::new([LINGER, SLOW_LINGER].map(|time| Box::pin(sleep(time))));
             let [short, long] = &mut **linger.get_or_insert_with(start);
-            ready!(if up.is_blocked() || down.is_blocked() { long } else { short }.as_mut().poll(cx));
+            ready!(
+                if up.is_blocked() || down.is_blocked() {
+                    long
+                } else {
+                    short
+                }
+                .as_mut()
+                .poll(cx)
+            );
         }
         Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()))
     })

@@ -100,7 +100,11 @@ pub async fn connect_tcp(
     first: FirstData,
     limit: Duration,
 ) -> Result<TcpStream, DialError> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()
+    } else {
+        TcpSocket::new_v6()
+    };
     connect_socket(socket.map_err(DialError::Connect)?, address, first, limit).await
 }
 
@@ -128,8 +132,11 @@ pub async fn connect_socket(
 pub fn set_socket_options(socket: &impl AsFd) {
     let socket = SockRef::from(socket);
     let _nodelay = socket.set_tcp_nodelay(true);
-    let _keepalive =
-        socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE));
+    let _keepalive = socket.set_tcp_keepalive(
+        &TcpKeepalive::new()
+            .with_time(KEEPALIVE)
+            .with_interval(KEEPALIVE),
+    );
 }
 
 /// Identity and bundles for handshakes.
@@ -162,7 +169,16 @@ pub async fn connect_mtls(
     limit: Duration,
 ) -> Result<(PeerStream, VerifiedPeer), DialError> {
     let [_tunnel, alpn @ ..] = OFFERED_ALPN;
-    path.hedge(|| handshake(path.connect(target.address, limit), target, credentials, limit, &alpn)).await
+    path.hedge(|| {
+        handshake(
+            path.connect(target.address, limit),
+            target,
+            credentials,
+            limit,
+            &alpn,
+        )
+    })
+    .await
 }
 
 /// The same if the gateway may forward the connection to a workload. With `is_http`, its sidecar enforces the policies for requests.
@@ -177,8 +193,13 @@ pub async fn connect_workload(
 ) -> Result<(PeerStream, VerifiedPeer), DialError> {
     let connect = || path.connect(target.address, limit);
     let key = key.map(ClientKey::to_alpn);
-    let further = Vec::from_iter(key.as_deref().into_iter().chain(path.is_proxied().then_some(PROXIED_ALPN)));
-    path.hedge(|| handshake_with_workload(connect, target, credentials, limit, is_http, &further)).await
+    let further = Vec::from_iter(
+        key.as_deref()
+            .into_iter()
+            .chain(path.is_proxied().then_some(PROXIED_ALPN)),
+    );
+    path.hedge(|| handshake_with_workload(connect, target, credentials, limit, is_http, &further))
+        .await
 }
 
 /// The same on a connection that `connect` opens, with further ALPN protocols.
@@ -218,8 +239,16 @@ pub async fn connect_gateway(
     credentials: Credentials<'_>,
     limit: Duration,
 ) -> Result<(PeerStream, VerifiedPeer), DialError> {
-    path.hedge(|| handshake(path.connect(target.address, limit), target, credentials, limit, &OFFERED_ALPN))
-        .await
+    path.hedge(|| {
+        handshake(
+            path.connect(target.address, limit),
+            target,
+            credentials,
+            limit,
+            &OFFERED_ALPN,
+        )
+    })
+    .await
 }
 
 /// Completes the TLS handshake on the connection that `stream` opens.
@@ -230,13 +259,20 @@ pub async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     limit: Duration,
     alpn: &[&str],
 ) -> Result<(TlsStream<S>, VerifiedPeer), DialError> {
-    if credentials.identity.get().is_none_or(|identity| identity.not_after() <= SystemTime::now()) {
+    if credentials
+        .identity
+        .get()
+        .is_none_or(|identity| identity.not_after() <= SystemTime::now())
+    {
         return Err(DialError::NoIdentity);
     }
     let authorizer = Arc::new(PeerRecorder::expecting(target.trust_domain, target.expect));
     let config = client_config(ClientTls {
         identity: Some(credentials.identity.clone()),
-        server: ServerAuth::Bundles { bundles: credentials.bundles.clone(), authorize: authorizer.clone() },
+        server: ServerAuth::Bundles {
+            bundles: credentials.bundles.clone(),
+            authorize: authorizer.clone(),
+        },
         alpn: alpn.iter().map(|name| name.as_bytes().to_vec()).collect(),
     })
     .map_err(DialError::Setup)?;

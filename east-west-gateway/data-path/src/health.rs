@@ -30,15 +30,25 @@ pub struct TargetAddress<'a> {
 
 impl From<SocketAddr> for TargetAddress<'_> {
     fn from(address: SocketAddr) -> Self {
-        Self { cluster: None, address }
+        Self {
+            cluster: None,
+            address,
+        }
     }
 }
 
 impl<'a> From<&'a Target> for TargetAddress<'a> {
     fn from(target: &'a Target) -> Self {
         // Only local endpoints get plaintext.
-        let cluster = if target.via == Via::Plain { None } else { Some(&target.cluster) };
-        Self { cluster, address: target.address }
+        let cluster = if target.via == Via::Plain {
+            None
+        } else {
+            Some(&target.cluster)
+        };
+        Self {
+            cluster,
+            address: target.address,
+        }
     }
 }
 
@@ -56,7 +66,11 @@ impl HealthKey {
     /// The target for one service port, or for all.
     pub fn new<'a>(port: Option<&ServicePortId>, target: impl Into<TargetAddress<'a>>) -> Self {
         let TargetAddress { cluster, address } = target.into();
-        Self { cluster: cluster.cloned(), address, port: port.cloned() }
+        Self {
+            cluster: cluster.cloned(),
+            address,
+            port: port.cloned(),
+        }
     }
 
     /// The target for all service ports.
@@ -76,7 +90,11 @@ pub struct HealthTracker {
 
 impl Default for HealthTracker {
     fn default() -> Self {
-        Self { start: Instant::now(), failed_targets: Mutex::default(), count: AtomicUsize::new(0) }
+        Self {
+            start: Instant::now(),
+            failed_targets: Mutex::default(),
+            count: AtomicUsize::new(0),
+        }
     }
 }
 
@@ -91,12 +109,23 @@ impl HealthTracker {
             return TargetHealth::Healthy;
         }
         let (now, failed_targets) = (self.now(), self.lock());
-        let status = |key| failed_targets.get(&key).map(|target: &FailedTarget| target.health(now));
-        keys(port, target.into()).filter_map(status).max().unwrap_or(TargetHealth::Healthy)
+        let status = |key| {
+            failed_targets
+                .get(&key)
+                .map(|target: &FailedTarget| target.health(now))
+        };
+        keys(port, target.into())
+            .filter_map(status)
+            .max()
+            .unwrap_or(TargetHealth::Healthy)
     }
 
     /// Whether a connection may use the target. After the back-off, one connection probes a failed target.
-    pub fn may_dial<'a>(&self, port: Option<&ServicePortId>, target: impl Into<TargetAddress<'a>>) -> bool {
+    pub fn may_dial<'a>(
+        &self,
+        port: Option<&ServicePortId>,
+        target: impl Into<TargetAddress<'a>>,
+    ) -> bool {
         if self.count.load(Ordering::Relaxed) == 0 {
             return true;
         }
@@ -141,7 +170,11 @@ impl HealthTracker {
     }
 
     /// Records a success of a connection to `port`, or of a probe (`None`), which does not cover services.
-    pub fn record_success<'a>(&self, port: Option<&ServicePortId>, target: impl Into<TargetAddress<'a>>) {
+    pub fn record_success<'a>(
+        &self,
+        port: Option<&ServicePortId>,
+        target: impl Into<TargetAddress<'a>>,
+    ) {
         if self.count.load(Ordering::Relaxed) == 0 {
             return;
         }
@@ -172,11 +205,16 @@ impl HealthTracker {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<HealthKey, FailedTarget>> {
-        self.failed_targets.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failed_targets
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn keys(port: Option<&ServicePortId>, target: TargetAddress<'_>) -> impl Iterator<Item = HealthKey> {
+fn keys(
+    port: Option<&ServicePortId>,
+    target: TargetAddress<'_>,
+) -> impl Iterator<Item = HealthKey> {
     let service = port.map(|port| HealthKey::new(Some(port), target));
     iter::once(HealthKey::all_ports(target)).chain(service)
 }
@@ -198,35 +236,69 @@ mod tests {
         let (health, west) = (HealthTracker::default(), at(1));
         let service_key = HealthKey::new(Some(&port(80)), west);
         assert!(health.record_failure(service_key.clone(), Failure::Refused));
-        assert!(!health.record_failure(service_key, Failure::Refused), "already ejected");
-        assert_eq!(health.status(Some(&port(80)), west), TargetHealth::LastResort);
+        assert!(
+            !health.record_failure(service_key, Failure::Refused),
+            "already ejected"
+        );
+        assert_eq!(
+            health.status(Some(&port(80)), west),
+            TargetHealth::LastResort
+        );
         assert_eq!(health.status(Some(&port(81)), west), TargetHealth::Healthy);
         // A successful probe does not cover services.
         health.record_success(None, west);
-        assert_eq!(health.status(Some(&port(80)), west), TargetHealth::LastResort);
+        assert_eq!(
+            health.status(Some(&port(80)), west),
+            TargetHealth::LastResort
+        );
         health.record_success(Some(&port(80)), west);
         assert_eq!(health.status(Some(&port(80)), west), TargetHealth::Healthy);
 
         health.record_failure(HealthKey::all_ports(west), Failure::NoResponse);
-        assert!(health.may_dial(Some(&port(81)), west), "the target may only be busy");
+        assert!(
+            health.may_dial(Some(&port(81)), west),
+            "the target may only be busy"
+        );
         tokio::time::advance(Duration::from_secs(3)).await;
         health.record_failure(HealthKey::all_ports(west), Failure::NoResponse);
-        assert_eq!(health.status(Some(&port(81)), west), TargetHealth::Unresponsive);
+        assert_eq!(
+            health.status(Some(&port(81)), west),
+            TargetHealth::Unresponsive
+        );
         assert!(!health.may_dial(Some(&port(81)), west));
         tokio::time::advance(Duration::from_millis(500)).await;
-        assert!(health.may_dial(Some(&port(81)), west), "the first connection probes the target");
-        assert!(!health.may_dial(Some(&port(80)), west), "only one connection probes the target");
+        assert!(
+            health.may_dial(Some(&port(81)), west),
+            "the first connection probes the target"
+        );
+        assert!(
+            !health.may_dial(Some(&port(80)), west),
+            "only one connection probes the target"
+        );
         assert_eq!(health.failing()[0].2, Duration::from_millis(3_500));
     }
 
     #[tokio::test(start_paused = true)]
     async fn false_address_of_one_cluster_is_not_ejected_for_its_owner() {
-        let (health, [liar, west]) =
-            (HealthTracker::default(), ["liar", "west"].map(|id| id.parse().unwrap()));
-        let of = |cluster| TargetAddress { cluster, address: at(1) };
+        let (health, [liar, west]) = (
+            HealthTracker::default(),
+            ["liar", "west"].map(|id| id.parse().unwrap()),
+        );
+        let of = |cluster| TargetAddress {
+            cluster,
+            address: at(1),
+        };
         health.record_failure(HealthKey::all_ports(of(Some(&liar))), Failure::Refused);
-        let statuses = [Some(&liar), Some(&west), None].map(|cluster| health.status(None, of(cluster)));
-        assert_eq!(statuses, [TargetHealth::LastResort, TargetHealth::Healthy, TargetHealth::Healthy]);
+        let statuses =
+            [Some(&liar), Some(&west), None].map(|cluster| health.status(None, of(cluster)));
+        assert_eq!(
+            statuses,
+            [
+                TargetHealth::LastResort,
+                TargetHealth::Healthy,
+                TargetHealth::Healthy
+            ]
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -237,7 +309,13 @@ mod tests {
             health.record_failure(HealthKey::all_ports(at(number)), Failure::Refused);
         }
         assert_eq!(health.failing().len(), MAX_TARGETS);
-        assert_eq!(health.status(Some(&port(80)), at(10)), TargetHealth::Healthy);
-        assert_eq!(health.status(Some(&port(80)), at(11)), TargetHealth::RetryDue);
+        assert_eq!(
+            health.status(Some(&port(80)), at(10)),
+            TargetHealth::Healthy
+        );
+        assert_eq!(
+            health.status(Some(&port(80)), at(11)),
+            TargetHealth::RetryDue
+        );
     }
 }

@@ -45,12 +45,19 @@ pub struct Pinger {
 impl PeerPath {
     /// A path whose connections count their traffic in `counters`.
     pub fn new(counters: Arc<TcpCounters>, http_proxy: Option<HttpProxy>) -> Self {
-        Self { counters: Some(counters), http_proxy, ..Self::default() }
+        Self {
+            counters: Some(counters),
+            http_proxy,
+            ..Self::default()
+        }
     }
 
     /// The path to a pod of the local cluster. A slow handshake there means a busy pod, so it is not repeated.
     pub fn local() -> Self {
-        Self { hedger: Hedger::disabled(), ..Self::default() }
+        Self {
+            hedger: Hedger::disabled(),
+            ..Self::default()
+        }
     }
 
     /// Whether its connections go through an HTTP proxy, which does not forward a half-close.
@@ -65,7 +72,8 @@ impl PeerPath {
 
     /// Records the time from a message to its response.
     pub fn record_round_trip(&self, sample: Duration) {
-        self.round_trips().record(sample, self.contact.start.elapsed());
+        self.round_trips()
+            .record(sample, self.contact.start.elapsed());
     }
 
     /// The time since any connection received data.
@@ -75,7 +83,9 @@ impl PeerPath {
 
     /// Registers a connection that pings the peer.
     pub fn add_pinger(&self) -> Pinger {
-        Pinger { _counted: Arc::clone(&self.pingers) }
+        Pinger {
+            _counted: Arc::clone(&self.pingers),
+        }
     }
 
     /// Whether silence means anything. A draining gateway closes probes, and still serves other connections.
@@ -91,12 +101,20 @@ impl PeerPath {
     }
 
     /// Opens a TCP connection on which this side sends first, through the HTTP proxy of the path.
-    pub async fn connect_tcp(&self, address: SocketAddr, limit: Duration) -> Result<TcpStream, DialError> {
-        let Some(proxy) = &self.http_proxy else { return connect_tcp(address, FirstData::Ours, limit).await };
+    pub async fn connect_tcp(
+        &self,
+        address: SocketAddr,
+        limit: Duration,
+    ) -> Result<TcpStream, DialError> {
+        let Some(proxy) = &self.http_proxy else {
+            return connect_tcp(address, FirstData::Ours, limit).await;
+        };
         let host = address.ip().to_string();
         // Boxed, so that direct connections do not pay for its size.
         let connected = timeout(limit, Box::pin(proxy.connect(&host, address.port()))).await;
-        let stream = connected.map_err(|_elapsed| DialError::TimedOut(limit))?.map_err(DialError::Connect)?;
+        let stream = connected
+            .map_err(|_elapsed| DialError::TimedOut(limit))?
+            .map_err(DialError::Connect)?;
         set_socket_options(&stream);
         Ok(stream)
     }
@@ -119,12 +137,17 @@ impl PeerPath {
     }
 
     /// Runs the handshakes of `dial`, and repeats them in parallel while they take longer than usual.
-    pub async fn hedge<T, E, F: Future<Output = Result<T, E>>>(&self, dial: impl Fn() -> F) -> Result<T, E> {
+    pub async fn hedge<T, E, F: Future<Output = Result<T, E>>>(
+        &self,
+        dial: impl Fn() -> F,
+    ) -> Result<T, E> {
         self.hedger.run(self.timing().connect_time(), dial).await
     }
 
     fn round_trips(&self) -> MutexGuard<'_, RoundTrips> {
-        self.round_trips.lock().unwrap_or_else(PoisonError::into_inner)
+        self.round_trips
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -137,17 +160,23 @@ pub(crate) struct LastEvent {
 
 impl Default for LastEvent {
     fn default() -> Self {
-        Self { start: Instant::now(), micros: AtomicU64::new(0) }
+        Self {
+            start: Instant::now(),
+            micros: AtomicU64::new(0),
+        }
     }
 }
 
 impl LastEvent {
     pub(crate) fn record(&self, now: Instant) {
-        self.micros
-            .store(u64::try_from((now - self.start).as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.micros.store(
+            u64::try_from((now - self.start).as_micros()).unwrap_or(u64::MAX),
+            Ordering::Relaxed,
+        );
     }
 
     pub(crate) fn elapsed(&self, now: Instant) -> Duration {
-        (now - self.start).saturating_sub(Duration::from_micros(self.micros.load(Ordering::Relaxed)))
+        (now - self.start)
+            .saturating_sub(Duration::from_micros(self.micros.load(Ordering::Relaxed)))
     }
 }

@@ -22,7 +22,9 @@ impl TunnelRequest {
     pub async fn send(&self, gateway: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let text = format!("{} {} {}", self.key, self.endpoint, self.is_tls);
         let length = u8::try_from(text.len()).map_err(io::Error::other)?;
-        gateway.write_all(&[&[length], text.as_bytes()].concat()).await?;
+        gateway
+            .write_all(&[&[length], text.as_bytes()].concat())
+            .await?;
         gateway.flush().await
     }
 
@@ -36,7 +38,11 @@ impl TunnelRequest {
     fn parse(text: &[u8]) -> Option<Self> {
         let (key, rest) = str::from_utf8(text).ok()?.split_once(' ')?;
         let (endpoint, is_tls) = rest.split_once(' ')?;
-        Some(Self { key: key.to_owned(), endpoint: endpoint.parse().ok()?, is_tls: is_tls.parse().ok()? })
+        Some(Self {
+            key: key.to_owned(),
+            endpoint: endpoint.parse().ok()?,
+            is_tls: is_tls.parse().ok()?,
+        })
     }
 }
 
@@ -46,13 +52,25 @@ mod tests {
 
     #[tokio::test]
     async fn invalid_headers_are_rejected() {
-        for text in
-            ["", "key 10.0.0.1:80", "key host:80 true", "key 10.0.0.1:80 yes", "key 10.0.0.1:80 true more"]
-        {
+        for text in [
+            "",
+            "key 10.0.0.1:80",
+            "key host:80 true",
+            "key 10.0.0.1:80 yes",
+            "key 10.0.0.1:80 true more",
+        ] {
             assert!(TunnelRequest::parse(text.as_bytes()).is_none(), "{text}");
         }
-        assert!(TunnelRequest::read(&mut &b"\xffkey 10.0.0.1:80 true"[..]).await.is_err());
-        let long = TunnelRequest { key: "k".repeat(255), endpoint: ([10, 0, 0, 1], 80).into(), is_tls: true };
+        assert!(
+            TunnelRequest::read(&mut &b"\xffkey 10.0.0.1:80 true"[..])
+                .await
+                .is_err()
+        );
+        let long = TunnelRequest {
+            key: "k".repeat(255),
+            endpoint: ([10, 0, 0, 1], 80).into(),
+            is_tls: true,
+        };
         assert!(long.send(&mut Vec::new()).await.is_err());
     }
 }

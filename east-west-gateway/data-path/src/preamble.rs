@@ -19,7 +19,10 @@ pub fn is_negotiated(tls: &CommonState) -> bool {
 }
 
 /// Sends the key. A client without session affinity has none.
-pub async fn send_key(server: &mut (impl AsyncWrite + Unpin), key: Option<ClientKey>) -> io::Result<()> {
+pub async fn send_key(
+    server: &mut (impl AsyncWrite + Unpin),
+    key: Option<ClientKey>,
+) -> io::Result<()> {
     server.write_all(&ClientKey::to_bytes(key)).await?;
     server.flush().await
 }
@@ -32,8 +35,13 @@ pub async fn read_key(client: &mut (impl AsyncRead + Unpin)) -> io::Result<Optio
 }
 
 /// Tells the client whether an endpoint has accepted the connection.
-pub async fn send_reply(client: &mut (impl AsyncWrite + Unpin), is_connected: bool) -> io::Result<()> {
-    client.write_u8(if is_connected { CONNECTED } else { UNREACHABLE }).await?;
+pub async fn send_reply(
+    client: &mut (impl AsyncWrite + Unpin),
+    is_connected: bool,
+) -> io::Result<()> {
+    client
+        .write_u8(if is_connected { CONNECTED } else { UNREACHABLE })
+        .await?;
     client.flush().await
 }
 

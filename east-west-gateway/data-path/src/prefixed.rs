@@ -24,7 +24,11 @@ pub struct PrefixedIo<S> {
 impl<S> PrefixedIo<S> {
     /// Puts `prefix` before `inner`.
     pub fn new(prefix: Vec<u8>, inner: S) -> Self {
-        Self { prefix: prefix.into(), is_busy: false, inner }
+        Self {
+            prefix: prefix.into(),
+            is_busy: false,
+            inner,
+        }
     }
 
     /// Returns the inner stream and drops the rest of the prefix.
@@ -68,7 +72,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for PrefixedIo<S> {
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for PrefixedIo<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.inner).poll_write(cx, buf)
     }
 

@@ -22,20 +22,31 @@ fn client_key() -> ClientKey {
 }
 
 fn labels() -> BTreeMap<String, String> {
-    [("app", "shop"), ("version", "v2")].map(|(key, value)| (key.to_owned(), value.to_owned())).into()
+    [("app", "shop"), ("version", "v2")]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .into()
 }
 
 #[test]
 fn protocols_keep_their_names() {
-    let names =
-        [TUNNEL_ALPN, PREAMBLE_ALPN, HTTP_ALPN, PROBE_NAME, AGENT_NAME, TUNNEL_NAME, UNREACHED_HEADER];
+    let names = [
+        TUNNEL_ALPN,
+        PREAMBLE_ALPN,
+        HTTP_ALPN,
+        PROBE_NAME,
+        AGENT_NAME,
+        TUNNEL_NAME,
+        UNREACHED_HEADER,
+    ];
     assert_unchanged("names.txt", names.join("\n") + "\n");
 }
 
 #[test]
 fn client_keeps_its_key_and_its_endpoints() {
     let alpn = client_key().to_alpn();
-    let endpoints = (1..=5).map(|host| SocketAddr::from(([10, 0, 1, host], 80))).collect();
+    let endpoints = (1..=5)
+        .map(|host| SocketAddr::from(([10, 0, 1, host], 80)))
+        .collect();
     let order = pick::endpoints(&endpoints, Choice::Client(client_key()), 5);
     assert_unchanged("client-key.txt", format!("{alpn}\n{order:?}\n"));
     assert_eq!(ClientKey::from_alpn(alpn.as_bytes()), Some(client_key()));
@@ -44,15 +55,25 @@ fn client_keeps_its_key_and_its_endpoints() {
 #[test]
 fn server_names_keep_their_format() {
     let port: ServicePortId = parse("demo/web:80");
-    let any =
-        EndpointSelector::new(EndpointId::of("pod-1"), Some(&parse("spiffe://west.lab/ns/demo/sa/web")));
+    let any = EndpointSelector::new(
+        EndpointId::of("pod-1"),
+        Some(&parse("spiffe://west.lab/ns/demo/sa/web")),
+    );
     let mut names = vec![port.sni(), port.subset_sni("v2")];
-    for selector in
-        [any.clone(), any.clone().within(labels().iter()), EndpointSelector { labels: None, ..any }]
-    {
+    for selector in [
+        any.clone(),
+        any.clone().within(labels().iter()),
+        EndpointSelector {
+            labels: None,
+            ..any
+        },
+    ] {
         let name = port.subset_sni(&selector.to_string());
         let (read, subset) = sni::parse(&name).unwrap();
-        assert_eq!((&read, EndpointSelector::parse(&subset)), (&port, Some(selector)));
+        assert_eq!(
+            (&read, EndpointSelector::parse(&subset)),
+            (&port, Some(selector))
+        );
         names.push(name);
     }
     assert_unchanged("server-names.txt", names.join("\n") + "\n");
@@ -63,7 +84,10 @@ fn workload_description_keeps_its_format() {
     let (workload, cluster) = (WorkloadInfo::new("web", "demo", &labels()), parse("east"));
     let description = workload.description(&cluster);
     assert_unchanged("workload-description.txt", format!("{description}\n"));
-    assert_eq!(WorkloadInfo::identify(Some(&description), None, &BTreeMap::new()), (workload, Some(cluster)));
+    assert_eq!(
+        WorkloadInfo::identify(Some(&description), None, &BTreeMap::new()),
+        (workload, Some(cluster))
+    );
 }
 
 #[tokio::test]
@@ -71,7 +95,9 @@ async fn preamble_keeps_its_format() {
     let (exchanges, mut bytes) = ([(Some(client_key()), true), (None, false)], Vec::new());
     for (key, is_connected) in exchanges {
         preamble::send_key(&mut bytes, key).await.unwrap();
-        preamble::send_reply(&mut bytes, is_connected).await.unwrap();
+        preamble::send_reply(&mut bytes, is_connected)
+            .await
+            .unwrap();
     }
     assert_unchanged("preamble.bin", &bytes);
     let mut rest = bytes.as_slice();
@@ -84,7 +110,11 @@ async fn preamble_keeps_its_format() {
 #[tokio::test]
 async fn machine_tunnel_keeps_its_format() {
     let requests = [("10.0.0.1:80", true), ("[fd00::1]:5432", false)].map(|(endpoint, is_tls)| {
-        TunnelRequest { key: "sample".to_owned(), endpoint: parse(endpoint), is_tls }
+        TunnelRequest {
+            key: "sample".to_owned(),
+            endpoint: parse(endpoint),
+            is_tls,
+        }
     });
     let mut bytes = Vec::new();
     for request in &requests {

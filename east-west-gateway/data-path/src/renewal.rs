@@ -60,7 +60,11 @@ pub struct RenewalSchedule {
 impl RenewalSchedule {
     /// Creates a schedule without failures.
     pub fn new() -> Self {
-        Self { backoff: Backoff::new(RETRY_DELAY.0, RETRY_DELAY.1), not_before: None, jitter: rand::random() }
+        Self {
+            backoff: Backoff::new(RETRY_DELAY.0, RETRY_DELAY.1),
+            not_before: None,
+            jitter: rand::random(),
+        }
     }
 
     /// Records a successful renewal.
@@ -84,7 +88,8 @@ impl RenewalSchedule {
 
     /// Whether to renew now.
     pub fn is_due(&self, identity: Option<&Identity>, id: &SpiffeId) -> bool {
-        self.not_before.is_none_or(|earliest| earliest <= Instant::now())
+        self.not_before
+            .is_none_or(|earliest| earliest <= Instant::now())
             && self.wait(identity, id, SystemTime::now()).is_zero()
     }
 
@@ -92,7 +97,10 @@ impl RenewalSchedule {
         let Some(identity) = identity.filter(|identity| identity.id() == id) else {
             return Duration::ZERO;
         };
-        let half = identity.not_after().duration_since(identity.renew_at()).unwrap_or_default();
+        let half = identity
+            .not_after()
+            .duration_since(identity.renew_at())
+            .unwrap_or_default();
         let due = identity.renew_at() + half.mul_f64(self.jitter / 10.0);
         due.duration_since(now).unwrap_or_default()
     }
@@ -111,9 +119,15 @@ pub async fn issue<F: Future<Output = Result<Vec<Vec<u8>>, tonic::Status>>>(
     sign: impl FnOnce(Vec<u8>) -> F,
 ) -> Result<Identity, RenewalError> {
     let key = PrivateKey::generate()?;
-    let timed_out = |_| Err(tonic::Status::deadline_exceeded("the agent did not respond in time"));
+    let timed_out = |_| {
+        Err(tonic::Status::deadline_exceeded(
+            "the agent did not respond in time",
+        ))
+    };
     let chain = tokio::time::timeout(ISSUE_TIMEOUT, sign(key.csr()?.0)).await;
-    let chain = chain.unwrap_or_else(timed_out).map_err(RenewalError::Agent)?;
+    let chain = chain
+        .unwrap_or_else(timed_out)
+        .map_err(RenewalError::Agent)?;
     if chain.len() > MAX_CHAIN {
         return Err(RenewalError::TooMany(chain.len()));
     }
@@ -144,13 +158,18 @@ pub fn is_current(identity: &Identity, bundles: &BundleSet) -> bool {
 /// # Errors
 /// When peers would reject the certificate.
 pub fn signer(identity: &Identity, bundles: &BundleSet) -> Result<CaId, PeerError> {
-    identity.verify(bundles, UnixTime::now()).map(|peer| peer.ca_id)
+    identity
+        .verify(bundles, UnixTime::now())
+        .map(|peer| peer.ca_id)
 }
 
 /// Whether this CA currently signs for the trust domain. Certificates of other trusted CAs must be replaced, because
 /// their CA is being rotated out.
 fn is_signing_ca(ca_id: CaId, bundles: &BundleSet, domain: &TrustDomain) -> bool {
-    bundles.get(domain).and_then(<[_]>::first).is_some_and(|first| first.id() == ca_id)
+    bundles
+        .get(domain)
+        .and_then(<[_]>::first)
+        .is_some_and(|first| first.id() == ca_id)
 }
 
 #[cfg(test)]
@@ -168,14 +187,25 @@ mod tests {
         let ca = DomainCa::create(&domain, Lifetime::starting_at(now, 24 * LIFETIME)).unwrap();
         let key = PrivateKey::generate().unwrap();
         let request = csr::verify_csr(&key.csr().unwrap().0).unwrap();
-        let chain = ca.issue(&request, &infra::gateway_id(&domain), Lifetime::starting_at(now, LIFETIME));
+        let chain = ca.issue(
+            &request,
+            &infra::gateway_id(&domain),
+            Lifetime::starting_at(now, LIFETIME),
+        );
         let identity = Identity::new(chain.unwrap(), &key).unwrap();
 
         let started = identity.not_after() - LIFETIME;
         for jitter in [0.0, 0.5, 1.0] {
-            let schedule = RenewalSchedule { jitter, ..RenewalSchedule::new() };
+            let schedule = RenewalSchedule {
+                jitter,
+                ..RenewalSchedule::new()
+            };
             let wait = |id, after: f64| {
-                schedule.wait(id, &infra::gateway_id(&domain), started + LIFETIME.mul_f64(after))
+                schedule.wait(
+                    id,
+                    &infra::gateway_id(&domain),
+                    started + LIFETIME.mul_f64(after),
+                )
             };
             assert!(!wait(Some(&identity), 0.0).is_zero());
             assert!(!wait(Some(&identity), 0.49).is_zero(), "renewed too early");
@@ -184,7 +214,9 @@ mod tests {
             assert!(wait(None, 0.0).is_zero());
             let other_domain = "west.lab".parse().unwrap();
             assert!(
-                schedule.wait(Some(&identity), &infra::gateway_id(&other_domain), started).is_zero(),
+                schedule
+                    .wait(Some(&identity), &infra::gateway_id(&other_domain), started)
+                    .is_zero(),
                 "certificate of another cluster"
             );
         }

@@ -56,8 +56,7 @@ impl StandardMetrics {
     /// Creates and registers the metrics. `prefix` is that of the other metrics of the proxy.
     pub fn register(registry: &mut Registry, prefix: &str) -> Self {
         let metrics = Self::default();
-        let help =
-            "Connections that the standard metrics lack, because they have the maximum number of series";
+        let help = "Connections that the standard metrics lack, because they have the maximum number of series";
         registry.sub_registry_with_prefix(prefix).register(
             "telemetry_dropped",
             help,
@@ -81,7 +80,11 @@ impl StandardMetrics {
         }
         let is_open = key.failure.is_none();
         let series = all.entry(key).or_insert_with_key(|key| Series {
-            counters: Counters { labels: key.labels(local, clusters), ..Counters::default() }.into(),
+            counters: Counters {
+                labels: key.labels(local, clusters),
+                ..Counters::default()
+            }
+            .into(),
             last_used: now,
         });
         series.last_used = now;
@@ -98,7 +101,9 @@ impl StandardMetrics {
             }
             now - series.last_used < EXPIRY
         });
-        all.values().map(|series| Arc::clone(&series.counters)).collect()
+        all.values()
+            .map(|series| Arc::clone(&series.counters))
+            .collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<SeriesKey, Series>> {
@@ -112,13 +117,26 @@ impl Collector for StandardMetrics {
         let mut encode = |name, help, counter: fn(&Counters) -> &AtomicU64| {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
             all.iter().try_for_each(|series| {
-                ConstCounter::new(counter(series).load(Relaxed)).encode(family.encode_family(&series.labels)?)
+                ConstCounter::new(counter(series).load(Relaxed))
+                    .encode(family.encode_family(&series.labels)?)
             })
         };
-        encode("istio_tcp_connections_opened", "Established connections", |series| &series.opened)?;
-        encode("istio_tcp_connections_closed", "Closed and failed connections", |series| &series.closed)?;
-        encode("istio_tcp_sent_bytes", "Bytes to clients", |series| &series.sent)?;
-        encode("istio_tcp_received_bytes", "Bytes from clients", |series| &series.received)
+        encode(
+            "istio_tcp_connections_opened",
+            "Established connections",
+            |series| &series.opened,
+        )?;
+        encode(
+            "istio_tcp_connections_closed",
+            "Closed and failed connections",
+            |series| &series.closed,
+        )?;
+        encode("istio_tcp_sent_bytes", "Bytes to clients", |series| {
+            &series.sent
+        })?;
+        encode("istio_tcp_received_bytes", "Bytes from clients", |series| {
+            &series.received
+        })
     }
 }
 

@@ -40,7 +40,13 @@ pub struct RecordedConnection {
 
 impl TrafficRecorder {
     fn counters(&self, key: TrafficKey) -> Arc<Counters> {
-        Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_default())
+        Arc::clone(
+            self.0
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .entry(key)
+                .or_default(),
+        )
     }
 
     /// Records a connection that reached no endpoint.
@@ -52,15 +58,27 @@ impl TrafficRecorder {
 
     /// Records that the endpoints in `cluster` did not accept a connection, so that another target is tried.
     pub fn attempt_failed(&self, service: &ServiceId, cluster: &ClusterId) {
-        let key = TrafficKey { import: Some((service.clone(), Some(cluster.clone()))), edge: None };
-        self.counters(key).failed_attempts.fetch_add(1, Ordering::Relaxed);
+        let key = TrafficKey {
+            import: Some((service.clone(), Some(cluster.clone()))),
+            edge: None,
+        };
+        self.counters(key)
+            .failed_attempts
+            .fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records a connection over which `sent` bytes of the client were already sent.
-    pub fn connected(&self, key: TrafficKey, accepted_at: Instant, sent: usize) -> RecordedConnection {
+    pub fn connected(
+        &self,
+        key: TrafficKey,
+        accepted_at: Instant,
+        sent: usize,
+    ) -> RecordedConnection {
         let counters = self.counters(key);
         counters.connections.fetch_add(1, Ordering::Relaxed);
-        counters.bytes_sent.fetch_add(sent as u64, Ordering::Relaxed);
+        counters
+            .bytes_sent
+            .fetch_add(sent as u64, Ordering::Relaxed);
         RecordedConnection {
             counters,
             accepted_at,
@@ -72,22 +90,28 @@ impl TrafficRecorder {
     /// Removes and returns the statistics since the last time.
     pub fn take(&self) -> TrafficReport {
         let mut report = TrafficReport::default();
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|key, counters| {
-            let stats = counters.take();
-            let is_idle = stats.is_empty();
-            if !is_idle {
-                report.record(key, &stats);
-            }
-            // Open connections continue to use their counters.
-            !is_idle || Arc::strong_count(counters) > 1
-        });
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .retain(|key, counters| {
+                let stats = counters.take();
+                let is_idle = stats.is_empty();
+                if !is_idle {
+                    report.record(key, &stats);
+                }
+                // Open connections continue to use their counters.
+                !is_idle || Arc::strong_count(counters) > 1
+            });
         report
     }
 }
 
 impl Counters {
     fn take(&self) -> TrafficStats {
-        let latencies = &mut *self.latencies.lock().unwrap_or_else(PoisonError::into_inner);
+        let latencies = &mut *self
+            .latencies
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         TrafficStats {
             connections: self.connections.swap(0, Ordering::Relaxed),
             failed_connections: self.failed_connections.swap(0, Ordering::Relaxed),
@@ -106,18 +130,29 @@ impl RecordedConnection {
         let elapsed = || u64::try_from(self.accepted_at.elapsed().as_micros()).unwrap_or(u64::MAX);
         match direction {
             Direction::ToServer => {
-                self.counters.bytes_sent.fetch_add(bytes as u64, Ordering::Relaxed);
+                self.counters
+                    .bytes_sent
+                    .fetch_add(bytes as u64, Ordering::Relaxed);
                 if self.sent_at.load(Ordering::Relaxed) == 0 {
-                    self.sent_at.store(elapsed().saturating_add(1), Ordering::Relaxed);
+                    self.sent_at
+                        .store(elapsed().saturating_add(1), Ordering::Relaxed);
                 }
             }
             Direction::ToClient => {
-                self.counters.bytes_received.fetch_add(bytes as u64, Ordering::Relaxed);
-                if !self.answered.load(Ordering::Relaxed) && !self.answered.swap(true, Ordering::Relaxed) {
+                self.counters
+                    .bytes_received
+                    .fetch_add(bytes as u64, Ordering::Relaxed);
+                if !self.answered.load(Ordering::Relaxed)
+                    && !self.answered.swap(true, Ordering::Relaxed)
+                {
                     let sent_at = self.sent_at.load(Ordering::Relaxed).saturating_sub(1);
-                    let latency = u32::try_from(elapsed().saturating_sub(sent_at)).unwrap_or(u32::MAX);
-                    let mut latencies =
-                        self.counters.latencies.lock().unwrap_or_else(PoisonError::into_inner);
+                    let latency =
+                        u32::try_from(elapsed().saturating_sub(sent_at)).unwrap_or(u32::MAX);
+                    let mut latencies = self
+                        .counters
+                        .latencies
+                        .lock()
+                        .unwrap_or_else(PoisonError::into_inner);
                     latencies.record(latency, 1);
                 }
             }
@@ -142,7 +177,12 @@ mod tests {
     fn idle_counters_are_removed_after_their_last_connection() {
         let recorder = TrafficRecorder::default();
         let connection = recorder.connected(key(), Instant::now(), 0);
-        let take = || (recorder.take().imports.len(), recorder.0.lock().unwrap().len());
+        let take = || {
+            (
+                recorder.take().imports.len(),
+                recorder.0.lock().unwrap().len(),
+            )
+        };
         assert_eq!([take(), take()], [(1, 1), (0, 1)]);
         connection.moved(Direction::ToClient, 5);
         drop(connection);
@@ -162,9 +202,17 @@ mod tests {
         assert!(report.imports.values().eq(report.edges.values()));
         let stats = report.imports.values().next().unwrap();
         assert_eq!(
-            (stats.connections, stats.failed_connections, stats.bytes_sent, stats.bytes_received),
+            (
+                stats.connections,
+                stats.failed_connections,
+                stats.bytes_sent,
+                stats.bytes_received
+            ),
             (2, 1, 10, 20)
         );
-        assert!(stats.latencies.percentile(99).unwrap().abs_diff(80_000) < 6_000, "{stats:?}");
+        assert!(
+            stats.latencies.percentile(99).unwrap().abs_diff(80_000) < 6_000,
+            "{stats:?}"
+        );
     }
 }

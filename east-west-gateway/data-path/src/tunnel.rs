@@ -28,15 +28,21 @@ const SESSION_WINDOW: u32 = i32::MAX.unsigned_abs();
 /// The settings of the side that opens connections.
 pub fn client_options() -> h2::client::Builder {
     let mut options = h2::client::Builder::new();
-    options.initial_window_size(MIN_WINDOW).initial_connection_window_size(SESSION_WINDOW);
-    options.max_local_error_reset_streams(None).enable_push(false);
+    options
+        .initial_window_size(MIN_WINDOW)
+        .initial_connection_window_size(SESSION_WINDOW);
+    options
+        .max_local_error_reset_streams(None)
+        .enable_push(false);
     options
 }
 
 /// The settings of the side that accepts them.
 pub fn server_options(max_connections: u32) -> h2::server::Builder {
     let mut options = h2::server::Builder::new();
-    options.initial_window_size(MIN_WINDOW).initial_connection_window_size(SESSION_WINDOW);
+    options
+        .initial_window_size(MIN_WINDOW)
+        .initial_connection_window_size(SESSION_WINDOW);
     options.max_local_error_reset_streams(None);
     options
         .max_concurrent_streams(max_connections)

@@ -31,9 +31,18 @@ impl Admission {
     /// Nothing is in use.
     pub fn new(limits: &Limits) -> Self {
         Self {
-            services: Limit::new(limits.service_connections, limits.service_connections_per_second),
-            clusters: Limit::new(limits.cluster_connections, limits.cluster_connections_per_second),
-            relayed: Limit::new(Some(limits.relay_connections), Some(limits.relay_connections_per_second)),
+            services: Limit::new(
+                limits.service_connections,
+                limits.service_connections_per_second,
+            ),
+            clusters: Limit::new(
+                limits.cluster_connections,
+                limits.cluster_connections_per_second,
+            ),
+            relayed: Limit::new(
+                Some(limits.relay_connections),
+                Some(limits.relay_connections_per_second),
+            ),
         }
     }
 
@@ -49,12 +58,16 @@ impl Admission {
         let now = Instant::now();
         // First the cluster, so that one cluster cannot use up the allowance of a service with refused connections.
         let _cluster = match cluster {
-            Some(cluster) => {
-                self.clusters.enter(cluster, now).map_err(|_full| RefusalReason::ClusterLimit)?
-            }
+            Some(cluster) => self
+                .clusters
+                .enter(cluster, now)
+                .map_err(|_full| RefusalReason::ClusterLimit)?,
             None => None,
         };
-        let _service = self.services.enter(service, now).map_err(|_full| RefusalReason::ServiceLimit)?;
+        let _service = self
+            .services
+            .enter(service, now)
+            .map_err(|_full| RefusalReason::ServiceLimit)?;
         Ok(Admitted { _service, _cluster })
     }
 
@@ -63,9 +76,14 @@ impl Admission {
     /// # Errors
     /// If a limit is reached.
     pub fn admit_relayed(&self, cluster: &ClusterId) -> Result<Admitted, RefusalReason> {
-        let _cluster =
-            self.relayed.enter(cluster, Instant::now()).map_err(|_full| RefusalReason::RelayLimit)?;
-        Ok(Admitted { _service: None, _cluster })
+        let _cluster = self
+            .relayed
+            .enter(cluster, Instant::now())
+            .map_err(|_full| RefusalReason::RelayLimit)?;
+        Ok(Admitted {
+            _service: None,
+            _cluster,
+        })
     }
 }
 
@@ -91,7 +109,11 @@ struct Usage {
 
 impl<K: Hash + Eq + Clone> Limit<K> {
     fn new(open: Option<usize>, per_second: Option<u32>) -> Self {
-        Self { open, per_second, used: Mutex::default() }
+        Self {
+            open,
+            per_second,
+            used: Mutex::default(),
+        }
     }
 
     /// `None` without a limit.
@@ -102,7 +124,13 @@ impl<K: Hash + Eq + Clone> Limit<K> {
         let full = f64::from(self.per_second.unwrap_or_default());
         let shared = {
             let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
-            let unused = || Arc::new(Mutex::new(Usage { open: 0, allowance: full, updated: now }));
+            let unused = || {
+                Arc::new(Mutex::new(Usage {
+                    open: 0,
+                    allowance: full,
+                    updated: now,
+                }))
+            };
             Arc::clone(used.entry(key.clone()).or_insert_with(unused))
         };
         let mut usage = shared.lock().unwrap_or_else(PoisonError::into_inner);
@@ -139,7 +167,10 @@ mod tests {
     #[test]
     fn open_connections_are_limited_for_each_key() {
         let (limit, now) = (Limit::new(Some(2), None), Instant::now());
-        let (first, _second) = (limit.enter(&"a", now).unwrap(), limit.enter(&"a", now).unwrap());
+        let (first, _second) = (
+            limit.enter(&"a", now).unwrap(),
+            limit.enter(&"a", now).unwrap(),
+        );
         assert_eq!(limit.enter(&"a", now).unwrap_err(), Full);
         assert!(limit.enter(&"b", now).is_ok());
         drop(first);

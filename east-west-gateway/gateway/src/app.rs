@@ -68,7 +68,9 @@ impl Gateway {
         let store = Store::open(&config.data_dir)?;
         let ingress = Listeners::bind(config.listen, InboundProtocol::Mesh)?;
         let bind = |address: Option<_>, protocol| {
-            address.map(|address| Listeners::bind(address, protocol)).transpose()
+            address
+                .map(|address| Listeners::bind(address, protocol))
+                .transpose()
         };
         let hbone = bind(config.hbone_listen, InboundProtocol::Hbone)?;
         let internal = bind(config.internal_listen, InboundProtocol::Internal)?;
@@ -89,12 +91,15 @@ impl Gateway {
             tracing::warn!(error = %chain(&error), "ignoring the HTTP proxy");
             None
         });
-        proxy.standard_metrics =
-            config.standard_metrics.then(|| StandardMetrics::register(&mut registry, "isthmus_gateway"));
+        proxy.standard_metrics = config
+            .standard_metrics
+            .then(|| StandardMetrics::register(&mut registry, "isthmus_gateway"));
         let proxy = Arc::new(proxy);
         let identity = proxy.identity.clone();
         let expires_at = move || identity.get().map(|identity| identity.not_after());
-        ExpiryMetrics::default().certificate("gateway", expires_at).register(&mut registry);
+        ExpiryMetrics::default()
+            .certificate("gateway", expires_at)
+            .register(&mut registry);
         let listen = match config.egress.listen.as_slice() {
             [] => socket::default_addresses(),
             given => given.to_vec(),
@@ -131,8 +136,20 @@ impl Gateway {
             agent_status: source.agent_status(),
         };
         let config_text = toml::to_string(config).or_exit(Exit::Internal)?;
-        let admin = admin.metrics(registry).config(config_text).json("/status", move || page.render());
-        Ok(Self { proxy, ingress, hbone, internal, admin, egress, source, addresses })
+        let admin = admin
+            .metrics(registry)
+            .config(config_text)
+            .json("/status", move || page.render());
+        Ok(Self {
+            proxy,
+            ingress,
+            hbone,
+            internal,
+            admin,
+            egress,
+            source,
+            addresses,
+        })
     }
 
     /// The addresses that the gateway listens on.
@@ -152,19 +169,41 @@ impl Gateway {
 
     /// Spawns all tasks, which end with the drain, and returns immediately.
     pub fn run(self, process: &Process) {
-        let Self { proxy, ingress, hbone, internal, admin, egress, source, addresses } = self;
+        let Self {
+            proxy,
+            ingress,
+            hbone,
+            internal,
+            admin,
+            egress,
+            source,
+            addresses,
+        } = self;
         tracing::info!(ingress = %addresses.ingress, http = %addresses.admin, "gateway listening");
         let drain = || process.drain.clone();
         process.tasks.spawn("admin endpoint", admin.run(drain()));
-        process.tasks.spawn("configuration source", source.run(drain()));
+        process
+            .tasks
+            .spawn("configuration source", source.run(drain()));
         process.tasks.spawn("egress listeners", egress.run(drain()));
-        process.tasks.spawn("unused memory", memory::return_unused(drain()));
-        process.tasks.spawn("probes", probe::run(Arc::clone(&proxy), drain()));
-        process.tasks.spawn("reverse sessions", reverse::client::run(Arc::clone(&proxy), drain()));
-        process.tasks.spawn("traffic rates", proxy.metrics.peer_traffic.clone().measure_rates(drain()));
+        process
+            .tasks
+            .spawn("unused memory", memory::return_unused(drain()));
+        process
+            .tasks
+            .spawn("probes", probe::run(Arc::clone(&proxy), drain()));
+        process.tasks.spawn(
+            "reverse sessions",
+            reverse::client::run(Arc::clone(&proxy), drain()),
+        );
+        process.tasks.spawn(
+            "traffic rates",
+            proxy.metrics.peer_traffic.clone().measure_rates(drain()),
+        );
         let (finished, (open, closed)) = (CancellationToken::new(), mpsc::channel(1));
         for listeners in std::iter::once(ingress).chain(hbone).chain(internal) {
-            let serving = listeners.run(Arc::clone(&proxy), drain(), open.clone(), finished.clone());
+            let serving =
+                listeners.run(Arc::clone(&proxy), drain(), open.clone(), finished.clone());
             process.tasks.spawn_fallible("ingress listeners", serving);
         }
         drop(open);
@@ -191,5 +230,8 @@ async fn drain_connections(
     }
     proxy.tracker.close_all(CloseReason::Draining);
     let closed = proxy.connections.stop(CLOSE_TIMEOUT).await;
-    tracing::warn!(closed, "drain deadline exceeded, remaining connections closed");
+    tracing::warn!(
+        closed,
+        "drain deadline exceeded, remaining connections closed"
+    );
 }

@@ -15,6 +15,9 @@ pub struct AppliedConfig {
 impl AppliedConfig {
     /// The bundle of the gateway's own trust domain.
     pub fn own_bundle(&self) -> Option<&Bundle> {
-        self.config.trust.bundles.get(&self.config.trust.trust_domain)
+        self.config
+            .trust
+            .bundles
+            .get(&self.config.trust.trust_domain)
     }
 }

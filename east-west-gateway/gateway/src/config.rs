@@ -80,7 +80,10 @@ pub struct Egress {
 
 impl Default for Egress {
     fn default() -> Self {
-        Self { enabled: true, listen: Vec::new() }
+        Self {
+            enabled: true,
+            listen: Vec::new(),
+        }
     }
 }
 
@@ -161,7 +164,11 @@ impl Config {
 
     fn checked(self, path: &Path) -> Result<Self, ConfigError> {
         if self.name.is_empty() || self.name.len() > MAX_NAME {
-            return Err(ConfigError::invalid(path, "name", format!("must have 1 to {MAX_NAME} bytes")));
+            return Err(ConfigError::invalid(
+                path,
+                "name",
+                format!("must have 1 to {MAX_NAME} bytes"),
+            ));
         }
         let listen = &self.egress.listen;
         if listen.len() > MAX_LISTEN {
@@ -171,12 +178,21 @@ impl Config {
                 format!("at most {MAX_LISTEN} addresses"),
             ));
         }
-        if let Some((_, twice)) =
-            listen.iter().enumerate().find(|(at, ip)| listen.iter().take(*at).any(|o| o == *ip))
+        if let Some((_, twice)) = listen
+            .iter()
+            .enumerate()
+            .find(|(at, ip)| listen.iter().take(*at).any(|o| o == *ip))
         {
-            return Err(ConfigError::invalid(path, "egress.listen", format!("{twice} is listed twice")));
+            return Err(ConfigError::invalid(
+                path,
+                "egress.listen",
+                format!("{twice} is listed twice"),
+            ));
         }
-        for (key, file) in [("agent_ca", &self.agent_ca), ("agent_token_file", &self.agent_token_file)] {
+        for (key, file) in [
+            ("agent_ca", &self.agent_ca),
+            ("agent_token_file", &self.agent_token_file),
+        ] {
             if !file.is_absolute() {
                 return Err(ConfigError::invalid(
                     path,
@@ -188,29 +204,48 @@ impl Config {
         let limits = &self.limits;
         let numbers = [
             ("limits.max_connections", limits.max_connections as u64),
-            ("limits.service_connections", limits.service_connections.unwrap_or(1) as u64),
+            (
+                "limits.service_connections",
+                limits.service_connections.unwrap_or(1) as u64,
+            ),
             (
                 "limits.service_connections_per_second",
                 limits.service_connections_per_second.unwrap_or(1).into(),
             ),
-            ("limits.cluster_connections", limits.cluster_connections.unwrap_or(1) as u64),
+            (
+                "limits.cluster_connections",
+                limits.cluster_connections.unwrap_or(1) as u64,
+            ),
             (
                 "limits.cluster_connections_per_second",
                 limits.cluster_connections_per_second.unwrap_or(1).into(),
             ),
             ("limits.relay_connections", limits.relay_connections as u64),
-            ("limits.relay_connections_per_second", limits.relay_connections_per_second.into()),
+            (
+                "limits.relay_connections_per_second",
+                limits.relay_connections_per_second.into(),
+            ),
             ("limits.hello_seconds", limits.hello_seconds),
             ("limits.handshake_seconds", limits.handshake_seconds),
             ("limits.dial_seconds", limits.dial_seconds),
             ("limits.idle_seconds", limits.idle_seconds.unwrap_or(1)),
             ("limits.udp_idle_seconds", limits.udp_idle_seconds),
-            ("limits.lifetime_seconds", limits.lifetime_seconds.unwrap_or(1)),
+            (
+                "limits.lifetime_seconds",
+                limits.lifetime_seconds.unwrap_or(1),
+            ),
             ("limits.probe_seconds", limits.probe_seconds),
         ];
         // Ten years at most, so that adding a duration never overflows a clock.
-        match numbers.into_iter().find(|(_, value)| !(1..=315_360_000).contains(value)) {
-            Some((key, _)) => Err(ConfigError::invalid(path, key, "must be between 1 and 315360000")),
+        match numbers
+            .into_iter()
+            .find(|(_, value)| !(1..=315_360_000).contains(value))
+        {
+            Some((key, _)) => Err(ConfigError::invalid(
+                path,
+                key,
+                "must be between 1 and 315360000",
+            )),
             None => Ok(self),
         }
     }
@@ -218,7 +253,10 @@ impl Config {
 
 /// The host name. In Kubernetes this is the pod's name, unless the pod uses the host network.
 fn hostname() -> String {
-    nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok()).unwrap_or_default()
+    nix::unistd::gethostname()
+        .ok()
+        .and_then(|name| name.into_string().ok())
+        .unwrap_or_default()
 }
 
 fn default_agent_ca() -> PathBuf {
@@ -232,7 +270,10 @@ fn default_agent_token_file() -> PathBuf {
 /// Reads a single address or a list of addresses.
 fn one_or_more<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<IpAddr>, D::Error> {
     #[derive(Deserialize)]
-    #[serde(untagged, expecting = "an IP address such as \"0.0.0.0\", or a list of them")]
+    #[serde(
+        untagged,
+        expecting = "an IP address such as \"0.0.0.0\", or a list of them"
+    )]
     enum Listen {
         One(IpAddr),
         More(Vec<IpAddr>),
@@ -259,7 +300,9 @@ mod tests {
 
     fn read(text: &str) -> Result<Config, String> {
         let path = Path::new("gateway.toml");
-        config::parse::<Config>(path, text).and_then(|c| c.checked(path)).map_err(|e| e.to_string())
+        config::parse::<Config>(path, text)
+            .and_then(|c| c.checked(path))
+            .map_err(|e| e.to_string())
     }
 
     #[test]
@@ -275,10 +318,16 @@ mod tests {
         for listen in ["\"::\"", "[\"0.0.0.0\", \"::\"]"] {
             read(&format!("{LEAST}[egress]\nlisten = {listen}\n")).unwrap();
         }
-        let pod = read(&LEAST.replace("unix:/run/a.sock", "https://isthmus-agent.isthmus-system.svc:15012"));
+        let pod = read(&LEAST.replace(
+            "unix:/run/a.sock",
+            "https://isthmus-agent.isthmus-system.svc:15012",
+        ));
         let pod = pod.unwrap();
         assert_eq!(pod.agent_ca, Path::new("/etc/isthmus/ca/ca.pem"));
-        assert_eq!(pod.agent_token_file, Path::new("/var/run/secrets/tokens/isthmus-agent"));
+        assert_eq!(
+            pod.agent_token_file,
+            Path::new("/var/run/secrets/tokens/isthmus-agent")
+        );
         // The output of `/config` is a valid configuration file.
         assert_eq!(read(&toml::to_string(&pod).unwrap()).unwrap(), pod);
     }
@@ -289,18 +338,45 @@ mod tests {
             (format!("{LEAST}lisen = \"0.0.0.0:1\"\n"), "lisen"),
             (LEAST.replace("\"gw\"", "\"\""), "name"),
             (LEAST.replace("unix:/run/a.sock", "unix:a.sock"), "agent"),
-            (LEAST.replace("unix:/run/a.sock", "10.0.0.1:15010"), "loopback"),
-            (format!("{LEAST}[limits]\nidle_seconds = 0\n"), "idle_seconds"),
-            (format!("{LEAST}[limits]\nmax_connections = -1\n"), "max_connections"),
+            (
+                LEAST.replace("unix:/run/a.sock", "10.0.0.1:15010"),
+                "loopback",
+            ),
+            (
+                format!("{LEAST}[limits]\nidle_seconds = 0\n"),
+                "idle_seconds",
+            ),
+            (
+                format!("{LEAST}[limits]\nmax_connections = -1\n"),
+                "max_connections",
+            ),
             (format!("{LEAST}[egress]\nenable = true\n"), "enable"),
             (LEAST.replace("name", "title"), "title"),
-            (LEAST.replace("unix:/run/a.sock", "http://agent:15012"), "write https://"),
-            (LEAST.replace("unix:/run/a.sock", "https://agent"), "https://host:port"),
-            (format!("trust_domain = \"East Lab\"\n{LEAST}"), "trust_domain"),
+            (
+                LEAST.replace("unix:/run/a.sock", "http://agent:15012"),
+                "write https://",
+            ),
+            (
+                LEAST.replace("unix:/run/a.sock", "https://agent"),
+                "https://host:port",
+            ),
+            (
+                format!("trust_domain = \"East Lab\"\n{LEAST}"),
+                "trust_domain",
+            ),
             (format!("agent_ca = \"ca.pem\"\n{LEAST}"), "agent_ca"),
-            (format!("agent_token_file = \"\"\n{LEAST}"), "agent_token_file"),
-            (format!("{LEAST}[egress]\nlisten = \"eth0\"\n"), "IP address"),
-            (format!("{LEAST}[egress]\nlisten = [\"::\", \"::\"]\n"), "twice"),
+            (
+                format!("agent_token_file = \"\"\n{LEAST}"),
+                "agent_token_file",
+            ),
+            (
+                format!("{LEAST}[egress]\nlisten = \"eth0\"\n"),
+                "IP address",
+            ),
+            (
+                format!("{LEAST}[egress]\nlisten = [\"::\", \"::\"]\n"),
+                "twice",
+            ),
         ];
         for (text, named) in cases {
             let error = read(&text).unwrap_err();

@@ -104,7 +104,15 @@ pub struct ConfigSourceParts {
 impl ConfigSource {
     /// Restores the certificate and the configuration from disk, if they exist.
     pub fn start(parts: ConfigSourceParts) -> Self {
-        let ConfigSourceParts { name, agent, proxy, store, egress, links, gates } = parts;
+        let ConfigSourceParts {
+            name,
+            agent,
+            proxy,
+            store,
+            egress,
+            links,
+            gates,
+        } = parts;
         let mut source = Self {
             name,
             agent,
@@ -146,10 +154,16 @@ impl ConfigSource {
 
     /// Logs each reason once, because there may be many attempts.
     fn log_disconnect(&self, error: &SessionError) {
-        let now = AgentStatus { connected: false, problem: Some(error.text()) };
+        let now = AgentStatus {
+            connected: false,
+            problem: Some(error.text()),
+        };
         let before = self.agent_status.send_replace(now.clone());
         if before != now {
-            tracing::warn!(error = now.problem, "agent unavailable, keeping the last configuration");
+            tracing::warn!(
+                error = now.problem,
+                "agent unavailable, keeping the last configuration"
+            );
         }
     }
 
@@ -162,16 +176,24 @@ impl ConfigSource {
             }
             Ok(Some(_expired)) => tracing::warn!("ignoring expired certificate on disk"),
             Ok(None) => {}
-            Err(error) => tracing::warn!(error = %chain(&error), "ignoring invalid certificate on disk"),
+            Err(error) => {
+                tracing::warn!(error = %chain(&error), "ignoring invalid certificate on disk")
+            }
         }
     }
 
-    async fn session(&mut self, backoff: &mut Backoff) -> Result<std::convert::Infallible, SessionError> {
+    async fn session(
+        &mut self,
+        backoff: &mut Backoff,
+    ) -> Result<std::convert::Infallible, SessionError> {
         // During a CA rotation, the configuration contains the new CA before the CA file does.
-        let own = self.proxy.current().and_then(|applied| applied.own_bundle().cloned());
+        let own = self
+            .proxy
+            .current()
+            .and_then(|applied| applied.own_bundle().cloned());
         let connection = self.agent.open(own).await?;
-        let mut client =
-            AgentClient::new(connection.channel.clone()).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
+        let mut client = AgentClient::new(connection.channel.clone())
+            .max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
         let ca_replaced = connection.ca_replaced();
         tokio::pin!(ca_replaced);
         let (gateway, version) = (self.name.clone(), build_info::version().to_owned());
@@ -184,15 +206,28 @@ impl ConfigSource {
             keeps_connections,
             knows_paths: true,
         };
-        let mut stream = client.watch(request).await.map_err(SessionError::Watch)?.into_inner();
-        let mut machines = Box::pin(crate::machines::follow(Arc::clone(&self.proxy), connection.channel));
+        let mut stream = client
+            .watch(request)
+            .await
+            .map_err(SessionError::Watch)?
+            .into_inner();
+        let mut machines = Box::pin(crate::machines::follow(
+            Arc::clone(&self.proxy),
+            connection.channel,
+        ));
         let mut reported = None;
-        let mut probe_reporter =
-            ProbeReporter::new(&self.name, &self.links, self.proxy.metrics.peer_traffic.clone());
+        let mut probe_reporter = ProbeReporter::new(
+            &self.name,
+            &self.links,
+            self.proxy.metrics.peer_traffic.clone(),
+        );
         let mut traffic_reports = interval(REPORT_INTERVAL);
         traffic_reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let domain = self.proxy.current().map(|applied| applied.config.trust.trust_domain.clone());
+            let domain = self
+                .proxy
+                .current()
+                .map(|applied| applied.config.trust.trust_domain.clone());
             let renewal_due = self.renewal_due(domain.as_ref());
             tokio::select! {
                 message = stream.message() => {
@@ -222,7 +257,9 @@ impl ConfigSource {
 
     /// Returns whether a count has changed.
     fn count_drained_connections(&mut self) -> bool {
-        let Some(applied) = self.proxy.current() else { return false };
+        let Some(applied) = self.proxy.current() else {
+            return false;
+        };
         let counts = self.proxy.tracker.count_drained(&applied.config);
         std::mem::replace(&mut self.drained_connections, counts) != self.drained_connections
     }
@@ -234,7 +271,12 @@ impl ConfigSource {
         client: &mut AgentClient,
         reported: &mut Option<wire::ReportRequest>,
     ) -> Result<(), SessionError> {
-        let Some(ApplyResult { version, applied, problems }) = self.last_result.clone() else {
+        let Some(ApplyResult {
+            version,
+            applied,
+            problems,
+        }) = self.last_result.clone()
+        else {
             return Ok(());
         };
         let mut problems = problems;
@@ -257,8 +299,12 @@ impl ConfigSource {
         }
         // Limited in time, so that a slow agent does not delay the next configuration.
         let timed_out = |_| tonic::Status::deadline_exceeded("the agent did not respond in time");
-        let response = timeout(CALL_TIMEOUT, client.report(request.clone())).await.map_err(timed_out);
-        response.and_then(|response| response).map_err(SessionError::Report)?;
+        let response = timeout(CALL_TIMEOUT, client.report(request.clone()))
+            .await
+            .map_err(timed_out);
+        response
+            .and_then(|response| response)
+            .map_err(SessionError::Report)?;
         *reported = Some(request);
         Ok(())
     }
@@ -268,7 +314,11 @@ impl ConfigSource {
 async fn report_traffic(proxy: &ProxyState, agent: &mut AgentClient) {
     let report = proxy.traffic.take();
     if !report.is_empty()
-        && let Ok(Err(status)) = timeout(CALL_TIMEOUT, agent.called(wire::CalledRequest::from(&report))).await
+        && let Ok(Err(status)) = timeout(
+            CALL_TIMEOUT,
+            agent.called(wire::CalledRequest::from(&report)),
+        )
+        .await
     {
         tracing::debug!(%status, "the agent did not accept the traffic statistics");
     }

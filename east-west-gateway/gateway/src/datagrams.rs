@@ -40,13 +40,24 @@ async fn relay(
     let activity = Activity::new(&mut tracked);
     let outcome = {
         let dropped = &proxy.metrics.datagrams_dropped;
-        let mut copy = pin!(copy(&mut client, &mut server, relay::flows(&activity, &bytes), dropped));
+        let mut copy = pin!(copy(
+            &mut client,
+            &mut server,
+            relay::flows(&activity, &bytes),
+            dropped
+        ));
         let until_idle = async {
             let longest = proxy.limits.udp_idle();
-            let mut limits = RelayLimits { idle: SHORT_IDLE.min(longest), lifetime: None };
+            let mut limits = RelayLimits {
+                idle: SHORT_IDLE.min(longest),
+                lifetime: None,
+            };
             loop {
-                match relay::run_with_limits(copy.as_mut(), &activity, &limits, &mut tracked).await {
-                    RelayOutcome::Idle if limits.idle < longest && !proxy.is_short_of_sessions() => {
+                match relay::run_with_limits(copy.as_mut(), &activity, &limits, &mut tracked).await
+                {
+                    RelayOutcome::Idle
+                        if limits.idle < longest && !proxy.is_short_of_sessions() =>
+                    {
                         limits.idle = longest.min(limits.idle + SHORT_IDLE);
                     }
                     outcome => break outcome,
@@ -64,7 +75,9 @@ async fn relay(
     {
         match &outcome {
             RelayOutcome::Failed(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                proxy.health.record_failure(HealthKey::all_ports(address), Failure::Refused);
+                proxy
+                    .health
+                    .record_failure(HealthKey::all_ports(address), Failure::Refused);
             }
             _ => proxy.health.record_success(None, address),
         }
@@ -86,7 +99,9 @@ async fn copy(
             datagram = client.receive() => (datagram?, &mut *server, up),
             datagram = server.receive() => (datagram?, &mut *client, down),
         };
-        let Some(datagram) = datagram else { return Ok(()) };
+        let Some(datagram) = datagram else {
+            return Ok(());
+        };
         if to.send(&datagram)? {
             flow.moved(datagram.len());
         } else {

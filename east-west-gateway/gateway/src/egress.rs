@@ -63,9 +63,19 @@ struct DesiredListener<'a> {
 
 impl Egress {
     /// Creates the manager without listeners. `first` is released after the first attempt to bind listeners.
-    pub fn new(proxy: Arc<ProxyState>, options: EgressOptions, first: Option<ReadinessGate>) -> Self {
+    pub fn new(
+        proxy: Arc<ProxyState>,
+        options: EgressOptions,
+        first: Option<ReadinessGate>,
+    ) -> Self {
         let state = watch::Sender::new(EgressState::default());
-        Self { proxy, options, state, slots: BTreeMap::new(), first }
+        Self {
+            proxy,
+            options,
+            state,
+            slots: BTreeMap::new(),
+            first,
+        }
     }
 
     /// The state of the listeners.
@@ -100,14 +110,26 @@ impl Egress {
     async fn reconcile(&mut self, applied: &AppliedConfig) {
         let (desired, conflicts) = desired(applied, &self.options);
         self.close_unwanted(&desired).await;
-        let mut listening = self.slots.values().filter(|slot| slot.is_listening()).count();
+        let mut listening = self
+            .slots
+            .values()
+            .filter(|slot| slot.is_listening())
+            .count();
         let max_listeners = self.options.max_listeners;
         for (address, DesiredListener { target, mode }) in &desired {
-            let slot =
-                self.slots.entry(*address).or_insert_with(|| ListenerSlot::new((*target).clone(), *mode));
+            let slot = self
+                .slots
+                .entry(*address)
+                .or_insert_with(|| ListenerSlot::new((*target).clone(), *mode));
             let before = slot.is_listening();
             let limit_error = || too_many_listeners(desired.len(), max_listeners);
-            slot.advance(*address, &self.proxy, listening < max_listeners, limit_error).await;
+            slot.advance(
+                *address,
+                &self.proxy,
+                listening < max_listeners,
+                limit_error,
+            )
+            .await;
             listening += usize::from(!before && slot.is_listening());
         }
         self.publish(applied, conflicts);
@@ -116,10 +138,16 @@ impl Egress {
     /// Closes listeners that are not needed, or that serve another service. Runs first, to free their addresses.
     async fn close_unwanted(&mut self, desired: &BTreeMap<Address, DesiredListener<'_>>) {
         let is_desired = |address: &Address, slot: &mut ListenerSlot| {
-            desired.get(address).is_some_and(|desired| desired.target == &slot.target)
+            desired
+                .get(address)
+                .is_some_and(|desired| desired.target == &slot.target)
         };
-        let unwanted = self.slots.extract_if(.., |address, slot| !is_desired(address, slot));
-        let closing: Vec<_> = unwanted.filter_map(|(address, slot)| Some((address, slot.close()?))).collect();
+        let unwanted = self
+            .slots
+            .extract_if(.., |address, slot| !is_desired(address, slot));
+        let closing: Vec<_> = unwanted
+            .filter_map(|(address, slot)| Some((address, slot.close()?)))
+            .collect();
         for ((transport, address), accepting) in closing {
             // Already aborted. Waiting ensures that the address is free afterwards.
             let _aborted = accepting.await;
@@ -130,8 +158,13 @@ impl Egress {
     fn publish(&self, applied: &AppliedConfig, conflicts: Vec<ListenerStatus>) {
         let slots = self.slots.iter().map(|(listen, slot)| slot.status(*listen));
         let listeners = slots.chain(conflicts).collect();
-        let state = EgressState { version: Some(applied.version.clone()), listeners };
-        self.proxy.metrics.set_listeners(state.listening(), state.listeners.len());
+        let state = EgressState {
+            version: Some(applied.version.clone()),
+            listeners,
+        };
+        self.proxy
+            .metrics
+            .set_listeners(state.listening(), state.listeners.len());
         self.state.send_if_modified(|before| {
             let changed = *before != state;
             *before = state;
@@ -149,16 +182,34 @@ fn desired<'a>(
     if !options.enabled {
         return (desired, conflicts);
     }
-    let tcp = applied.config.egress.iter().map(|port| (Transport::Tcp, port));
-    let udp = applied.config.udp_egress.iter().map(|port| (Transport::Udp, port));
+    let tcp = applied
+        .config
+        .egress
+        .iter()
+        .map(|port| (Transport::Tcp, port));
+    let udp = applied
+        .config
+        .udp_egress
+        .iter()
+        .map(|port| (Transport::Udp, port));
     for (transport, (target, port)) in tcp.chain(udp) {
         for (listen, mode) in listen_addresses(target, port, options) {
-            let existing = desired.entry((transport, listen)).or_insert(DesiredListener { target, mode });
+            let existing = desired
+                .entry((transport, listen))
+                .or_insert(DesiredListener { target, mode });
             if existing.target != target {
                 let existing = existing.target;
-                let error = format!("the address is used by {}:{}", existing.service, existing.port);
+                let error = format!(
+                    "the address is used by {}:{}",
+                    existing.service, existing.port
+                );
                 let state = ListenerState::Failed(error);
-                conflicts.push(ListenerStatus { transport, listen, target: target.clone(), state });
+                conflicts.push(ListenerStatus {
+                    transport,
+                    listen,
+                    target: target.clone(),
+                    state,
+                });
             }
         }
     }
@@ -173,12 +224,20 @@ fn listen_addresses(
 ) -> Vec<(SocketAddr, BindMode)> {
     match port.listen_port {
         Some(own) => {
-            let mode = BindMode::OwnAddress { only_address: options.listen.len() == 1 };
-            options.listen.iter().map(|ip| (SocketAddr::new(*ip, own.get()), mode)).collect()
+            let mode = BindMode::OwnAddress {
+                only_address: options.listen.len() == 1,
+            };
+            options
+                .listen
+                .iter()
+                .map(|ip| (SocketAddr::new(*ip, own.get()), mode))
+                .collect()
         }
-        None => {
-            port.vip.iter().map(|vip| (SocketAddr::new(*vip, target.port.get()), BindMode::Vip)).collect()
-        }
+        None => port
+            .vip
+            .iter()
+            .map(|vip| (SocketAddr::new(*vip, target.port.get()), BindMode::Vip))
+            .collect(),
     }
 }
 

@@ -85,8 +85,16 @@ pub async fn accept(listener: &TcpListener, proxy: &ProxyState, permits: &Permit
     loop {
         match listener.accept().await {
             Ok((stream, client)) => match permits.try_acquire(client.ip()) {
-                Some(permit) => return Accepted { stream, client, permit },
-                None => proxy.metrics.connection_refused(RefusalReason::TooManyConnections),
+                Some(permit) => {
+                    return Accepted {
+                        stream,
+                        client,
+                        permit,
+                    };
+                }
+                None => proxy
+                    .metrics
+                    .connection_refused(RefusalReason::TooManyConnections),
             },
             Err(error) => {
                 proxy.metrics.accept_failures.inc();
@@ -97,8 +105,15 @@ pub async fn accept(listener: &TcpListener, proxy: &ProxyState, permits: &Permit
     }
 }
 
-fn handle(proxy: Arc<ProxyState>, protocol: InboundProtocol, accepted: Accepted) -> impl Future<Output = ()> {
-    run_relayed(Arc::clone(&proxy), Box::pin(connect(proxy, protocol, accepted)))
+fn handle(
+    proxy: Arc<ProxyState>,
+    protocol: InboundProtocol,
+    accepted: Accepted,
+) -> impl Future<Output = ()> {
+    run_relayed(
+        Arc::clone(&proxy),
+        Box::pin(connect(proxy, protocol, accepted)),
+    )
 }
 
 /// A relayed connection remains, so it should not need the memory of what came before. That is why `connecting` is in a box.
@@ -116,7 +131,11 @@ async fn connect(
     protocol: InboundProtocol,
     accepted: Accepted,
 ) -> Option<Box<Relayed>> {
-    let Accepted { stream, client, mut permit } = accepted;
+    let Accepted {
+        stream,
+        client,
+        mut permit,
+    } = accepted;
     let result = ingress(&proxy, protocol, stream, client, &mut permit).await;
     finish_connecting(&proxy, client, result, permit)
 }
@@ -146,7 +165,11 @@ async fn ingress(
     client: SocketAddr,
     permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
-    let arrival = if protocol == InboundProtocol::Internal { Arrival::Internal } else { Arrival::Public };
+    let arrival = if protocol == InboundProtocol::Internal {
+        Arrival::Internal
+    } else {
+        Arrival::Public
+    };
     let inbound = match first_bytes::read(proxy, arrival, stream, client).await? {
         Opening::HealthCheck => return Ok(None),
         Opening::Reverse(connection) => {
@@ -159,24 +182,40 @@ async fn ingress(
         return Err(RefusalReason::NotReady);
     }
     if protocol == InboundProtocol::Hbone {
-        return ingress::serve_session(proxy, applied, inbound, &proxy.draining, permit).await.map(|()| None);
+        return ingress::serve_session(proxy, applied, inbound, &proxy.draining, permit)
+            .await
+            .map(|()| None);
     }
     match destination(&applied.config, &inbound.hello, arrival)? {
         Destination::Local => {}
         Destination::Reverse(cluster) => {
-            return Box::pin(forward::to_reverse_session(proxy, cluster, arrival, inbound, permit))
-                .await
-                .map(Some);
+            return Box::pin(forward::to_reverse_session(
+                proxy, cluster, arrival, inbound, permit,
+            ))
+            .await
+            .map(Some);
         }
         Destination::Outbound(tag) => {
-            return Box::pin(forward::to_target(proxy, &applied.config, tag, inbound, permit))
-                .await
-                .map(Some);
+            return Box::pin(forward::to_target(
+                proxy,
+                &applied.config,
+                tag,
+                inbound,
+                permit,
+            ))
+            .await
+            .map(Some);
         }
     }
     match (&proxy.machines, inbound.hello.server_name.as_deref()) {
-        (Some(machines), Some(AGENT_NAME)) => machines.forward_to_agent(proxy, inbound).await.map(|()| None),
-        (Some(machines), Some(TUNNEL_NAME)) => machines.tunnel(proxy, applied, inbound).await.map(|()| None),
+        (Some(machines), Some(AGENT_NAME)) => machines
+            .forward_to_agent(proxy, inbound)
+            .await
+            .map(|()| None),
+        (Some(machines), Some(TUNNEL_NAME)) => machines
+            .tunnel(proxy, applied, inbound)
+            .await
+            .map(|()| None),
         _ => route(proxy, applied, inbound, &proxy.draining, permit).await,
     }
 }
@@ -191,7 +230,9 @@ pub(crate) async fn route(
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     match decide(&applied.config, &inbound.hello, rand::random()) {
         Decision::Relay { target, endpoints } => {
-            return ingress::relay(proxy, target, &endpoints, inbound).await.map(Some);
+            return ingress::relay(proxy, target, &endpoints, inbound)
+                .await
+                .map(Some);
         }
         // Sent for every server name, because such a client cannot complete a handshake.
         Decision::Refuse(RefusalReason::OldVersion) => {
@@ -206,7 +247,9 @@ pub(crate) async fn route(
             ingress::terminate(proxy, Arc::clone(&applied), (target, subset), inbound).await?;
         }
         Decision::Probe => ingress::respond_to_probe(proxy, Arc::clone(&applied), inbound).await?,
-        Decision::Refuse(reason) => ingress::refuse(proxy, Arc::clone(&applied), reason, inbound).await?,
+        Decision::Refuse(reason) => {
+            ingress::refuse(proxy, Arc::clone(&applied), reason, inbound).await?
+        }
     }
     Ok(None)
 }

@@ -42,8 +42,11 @@ pub(crate) struct MachineAccess {
 
 /// Keeps the list of machines current. The last one stays while the agent is unavailable.
 pub(crate) async fn follow(proxy: Arc<ProxyState>, channel: AgentChannel) -> Infallible {
-    let Some(access) = &proxy.machines else { return std::future::pending().await };
-    let mut client = MachineDirectoryClient::new(channel).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
+    let Some(access) = &proxy.machines else {
+        return std::future::pending().await;
+    };
+    let mut client =
+        MachineDirectoryClient::new(channel).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
     loop {
         match client.watch(MachinesRequest {}).await {
             Ok(mut response) => {
@@ -59,7 +62,11 @@ pub(crate) async fn follow(proxy: Arc<ProxyState>, channel: AgentChannel) -> Inf
 
 impl MachineAccess {
     pub(crate) fn new(agent: String) -> Self {
-        Self { agent, connections: AgentConnections::new(), directory: watch::Sender::default() }
+        Self {
+            agent,
+            connections: AgentConnections::new(),
+            directory: watch::Sender::default(),
+        }
     }
 
     /// The agent terminates TLS, and authenticates the machine.
@@ -68,8 +75,12 @@ impl MachineAccess {
         proxy: &ProxyState,
         inbound: InboundConnection,
     ) -> Result<(), RefusalReason> {
-        let evicted = self.connections.admit(inbound.client).ok_or(RefusalReason::TooManyConnections)?;
-        let Ok(Ok(agent)) = timeout(proxy.limits.dial(), TcpStream::connect(&self.agent)).await else {
+        let evicted = self
+            .connections
+            .admit(inbound.client)
+            .ok_or(RefusalReason::TooManyConnections)?;
+        let Ok(Ok(agent)) = timeout(proxy.limits.dial(), TcpStream::connect(&self.agent)).await
+        else {
             return Err(RefusalReason::Unreachable);
         };
         set_socket_options(&agent);
@@ -90,10 +101,19 @@ impl MachineAccess {
         inbound: InboundConnection,
     ) -> Result<(), RefusalReason> {
         let limit = Duration::from_secs(proxy.limits.handshake_seconds);
-        let (mut client, caller) =
-            tls::accept(inbound, applied, RequestedAccess::Session, proxy.credentials(), limit).await?;
-        let Ok(Ok(TunnelRequest { key, endpoint, is_tls })) =
-            timeout(limit, TunnelRequest::read(&mut client)).await
+        let (mut client, caller) = tls::accept(
+            inbound,
+            applied,
+            RequestedAccess::Session,
+            proxy.credentials(),
+            limit,
+        )
+        .await?;
+        let Ok(Ok(TunnelRequest {
+            key,
+            endpoint,
+            is_tls,
+        })) = timeout(limit, TunnelRequest::read(&mut client)).await
         else {
             return Err(RefusalReason::HandshakeFailed);
         };
@@ -107,18 +127,36 @@ impl MachineAccess {
         if is_denied(&directory.borrow()) {
             return Err(RefusalReason::PolicyDenied);
         }
-        if directory.borrow().endpoints.binary_search(&address).is_err() {
+        if directory
+            .borrow()
+            .endpoints
+            .binary_search(&address)
+            .is_err()
+        {
             return Err(RefusalReason::NoEndpoint);
         }
-        let mut tracked = proxy.tracker.register(ConnectionKind::Machine(caller.into())).map_err(refusal)?;
+        let mut tracked = proxy
+            .tracker
+            .register(ConnectionKind::Machine(caller.into()))
+            .map_err(refusal)?;
         // A pod waits only briefly for the ClientHello of a peer, so the gateway connects when it has that.
         let first = if is_tls {
-            timeout(limit, hello::read(&mut client)).await.map_err(|_| RefusalReason::SlowHello)??.1
+            timeout(limit, hello::read(&mut client))
+                .await
+                .map_err(|_| RefusalReason::SlowHello)??
+                .1
         } else {
             Vec::new()
         };
         let (_, mut server) = proxy
-            .dial_endpoint(&[endpoint], if is_tls { FirstData::Ours } else { FirstData::Unknown })
+            .dial_endpoint(
+                &[endpoint],
+                if is_tls {
+                    FirstData::Ours
+                } else {
+                    FirstData::Unknown
+                },
+            )
             .await?;
         // The relay notices if one side has disconnected.
         let _disconnected = if is_tls {
@@ -127,7 +165,9 @@ impl MachineAccess {
             preamble::send_reply(&mut client, true).await
         };
 
-        let _open = proxy.metrics.connection_opened(Direction::Ingress, Mode::Terminate);
+        let _open = proxy
+            .metrics
+            .connection_opened(Direction::Ingress, Mode::Terminate);
         let bytes = proxy.metrics.bytes(Direction::Ingress);
         let reset = |_client: &_, server: &_| relay::reset(server);
         let outcome = tokio::select! {

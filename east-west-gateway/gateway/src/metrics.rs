@@ -179,17 +179,41 @@ impl Metrics {
             round_trips: Family::new_with_constructor(round_trips),
         };
         let gateway = registry.sub_registry_with_prefix("isthmus_gateway");
-        gateway.register("refused", "Refused connections, by reason", metrics.refused.clone());
-        gateway.register("connections", "Accepted connections", metrics.connections.clone());
-        gateway.register("connections_active", "Open connections", metrics.active.clone());
+        gateway.register(
+            "refused",
+            "Refused connections, by reason",
+            metrics.refused.clone(),
+        );
+        gateway.register(
+            "connections",
+            "Accepted connections",
+            metrics.connections.clone(),
+        );
+        gateway.register(
+            "connections_active",
+            "Open connections",
+            metrics.active.clone(),
+        );
         let limit = "Maximum number of open connections in each direction";
         gateway.register("connections_limit", limit, metrics.limit.clone());
-        gateway.register("ended", "Closed connections, by reason", metrics.closed.clone());
-        gateway.register("bytes", "Bytes transferred, without TLS overhead", metrics.bytes.clone());
+        gateway.register(
+            "ended",
+            "Closed connections, by reason",
+            metrics.closed.clone(),
+        );
+        gateway.register(
+            "bytes",
+            "Bytes transferred, without TLS overhead",
+            metrics.bytes.clone(),
+        );
         let help = "Bytes of TLS forwarded to a cluster behind NAT, as its relay, or through an HTTP proxy";
         gateway.register("forwarded_bytes", help, metrics.forwarded_bytes.clone());
         let configurations = metrics.configurations.clone();
-        gateway.register("configurations", "Received configurations, by outcome", configurations);
+        gateway.register(
+            "configurations",
+            "Received configurations, by outcome",
+            configurations,
+        );
         gateway.register(
             "dial_failures",
             "Failed connection attempts to endpoints and gateways",
@@ -205,51 +229,82 @@ impl Metrics {
             "Failed attempts to bind egress listeners",
             metrics.bind_failures.clone(),
         );
-        gateway.register("egress_listeners", "Egress listeners, by state", metrics.listeners.clone());
+        gateway.register(
+            "egress_listeners",
+            "Egress listeners, by state",
+            metrics.listeners.clone(),
+        );
         gateway.register(
             "accept_failures",
             "Failed attempts to accept connections",
             metrics.accept_failures.clone(),
         );
-        gateway.register("probes", "Probes of other clusters' gateways, by outcome", metrics.probes.clone());
+        gateway.register(
+            "probes",
+            "Probes of other clusters' gateways, by outcome",
+            metrics.probes.clone(),
+        );
         let help = "Round-trip time to gateways of other clusters";
-        gateway.register_with_unit("round_trip", help, Unit::Seconds, metrics.round_trips.clone());
+        gateway.register_with_unit(
+            "round_trip",
+            help,
+            Unit::Seconds,
+            metrics.round_trips.clone(),
+        );
         let help = "Sessions with other gateways that were closed because they stopped responding";
         gateway.register("dead_sessions", help, metrics.dead_sessions.clone());
         gateway.register_collector(Box::new(metrics.peer_traffic.clone()));
         // Start all reasons at zero, because rates and alerts need the first increase.
         for reason in RefusalReason::ALL {
-            drop(metrics.refused.get_or_create(&ReasonLabel { reason: reason.label() }));
+            drop(metrics.refused.get_or_create(&ReasonLabel {
+                reason: reason.label(),
+            }));
         }
         for direction in [Direction::Ingress, Direction::Egress] {
-            drop(metrics.active.get_or_create(&DirectionLabel { direction: direction.label() }));
+            drop(metrics.active.get_or_create(&DirectionLabel {
+                direction: direction.label(),
+            }));
         }
         metrics
     }
 
     /// Counts a refused connection.
     pub fn connection_refused(&self, reason: RefusalReason) {
-        self.refused.get_or_create(&ReasonLabel { reason: reason.label() }).inc();
+        self.refused
+            .get_or_create(&ReasonLabel {
+                reason: reason.label(),
+            })
+            .inc();
     }
 
     /// Number of connections refused for `reason`.
     pub fn refusals(&self, reason: RefusalReason) -> u64 {
-        self.refused.get_or_create(&ReasonLabel { reason: reason.label() }).get()
+        self.refused
+            .get_or_create(&ReasonLabel {
+                reason: reason.label(),
+            })
+            .get()
     }
 
     /// Counts a connection as open until the returned value is dropped.
     pub fn connection_opened(&self, direction: Direction, mode: Mode) -> OpenConnection {
         self.connections
-            .get_or_create(&ConnectionLabels { direction: direction.label(), mode: mode.label() })
+            .get_or_create(&ConnectionLabels {
+                direction: direction.label(),
+                mode: mode.label(),
+            })
             .inc();
-        let active = self.active.get_or_create_owned(&DirectionLabel { direction: direction.label() });
+        let active = self.active.get_or_create_owned(&DirectionLabel {
+            direction: direction.label(),
+        });
         active.inc();
         OpenConnection { active }
     }
 
     /// Sets the maximum number of open connections in each direction.
     pub fn set_connection_limit(&self, max_connections: usize) {
-        self.limit.set(i64::try_from(max_connections).unwrap_or(i64::MAX));
+        self.limit
+            .set(i64::try_from(max_connections).unwrap_or(i64::MAX));
     }
 
     /// Counts a closed connection.
@@ -259,16 +314,30 @@ impl Metrics {
 
     /// Returns the byte counters of a direction.
     pub fn bytes(&self, direction: Direction) -> Bytes {
-        let flow = |flow| self.bytes.get_or_create_owned(&FlowLabels { direction: direction.label(), flow });
-        Bytes { from_client: flow("from_client"), to_client: flow("to_client") }
+        let flow = |flow| {
+            self.bytes.get_or_create_owned(&FlowLabels {
+                direction: direction.label(),
+                flow,
+            })
+        };
+        Bytes {
+            from_client: flow("from_client"),
+            to_client: flow("to_client"),
+        }
     }
 
     /// Returns the byte counters of the connections that are forwarded to `cluster`.
     pub fn forwarded_bytes(&self, cluster: &ClusterId) -> Bytes {
         let flow = |flow| {
-            self.forwarded_bytes.get_or_create_owned(&PeerFlowLabels { peer: cluster.to_string(), flow })
+            self.forwarded_bytes.get_or_create_owned(&PeerFlowLabels {
+                peer: cluster.to_string(),
+                flow,
+            })
         };
-        Bytes { from_client: flow("from_client"), to_client: flow("to_client") }
+        Bytes {
+            from_client: flow("from_client"),
+            to_client: flow("to_client"),
+        }
     }
 
     /// Sets the number of egress listeners: `listening` of `all` work.
@@ -283,14 +352,23 @@ impl Metrics {
     /// Records a probe of a gateway of `cluster`; `answer` is `None` if it failed.
     pub fn record_probe(&self, cluster: &ClusterId, answer: Option<&ProbeResult>) {
         let peer = cluster.to_string();
-        let result = if answer.is_some() { "answered" } else { "failed" };
+        let result = if answer.is_some() {
+            "answered"
+        } else {
+            "failed"
+        };
         for outcome in OUTCOMES {
             // Start both outcomes at zero, because the failure rate is a quotient.
-            let count = self.probes.get_or_create_owned(&ProbeLabels { peer: peer.clone(), outcome });
+            let count = self.probes.get_or_create_owned(&ProbeLabels {
+                peer: peer.clone(),
+                outcome,
+            });
             count.inc_by(u64::from(outcome == result));
         }
         if let Some(answer) = answer {
-            self.round_trips.get_or_create(&PeerLabel { peer }).observe(answer.round_trip.as_secs_f64());
+            self.round_trips
+                .get_or_create(&PeerLabel { peer })
+                .observe(answer.round_trip.as_secs_f64());
         }
     }
 
@@ -298,7 +376,10 @@ impl Metrics {
     pub fn forget_cluster(&self, cluster: &ClusterId) {
         let peer = cluster.to_string();
         for outcome in OUTCOMES {
-            self.probes.remove(&ProbeLabels { peer: peer.clone(), outcome });
+            self.probes.remove(&ProbeLabels {
+                peer: peer.clone(),
+                outcome,
+            });
         }
         self.round_trips.remove(&PeerLabel { peer });
     }
@@ -306,7 +387,9 @@ impl Metrics {
     /// Counts a received configuration.
     pub fn record_configuration(&self, applied: bool) {
         let outcome = if applied { "applied" } else { "refused" };
-        self.configurations.get_or_create(&OutcomeLabel { outcome }).inc();
+        self.configurations
+            .get_or_create(&OutcomeLabel { outcome })
+            .inc();
     }
 }
 

@@ -36,12 +36,21 @@ struct State {
 impl Peers {
     /// Connections count their traffic in `traffic`.
     pub fn new(context: PoolContext, traffic: PeerTraffic) -> Self {
-        Self { context: Arc::new(context), http_proxy: None, traffic, state: Mutex::default() }
+        Self {
+            context: Arc::new(context),
+            http_proxy: None,
+            traffic,
+            state: Mutex::default(),
+        }
     }
 
     /// The sessions with an address.
     pub fn pool(&self, peer: &RemoteGateway) -> Arc<Pool> {
-        let State { pools, uses_http_proxy, internal_addresses } = &mut *self.lock();
+        let State {
+            pools,
+            uses_http_proxy,
+            internal_addresses,
+        } = &mut *self.lock();
         let create = || {
             let is_proxied = |proxy: &HttpProxy| {
                 *uses_http_proxy
@@ -64,7 +73,11 @@ impl Peers {
 
     /// The sessions with an address, for the status page.
     pub fn status(&self, peer: &RemoteGateway) -> PoolStatus {
-        self.lock().pools.get(peer).map(|pool| pool.status()).unwrap_or_default()
+        self.lock()
+            .pools
+            .get(peer)
+            .map(|pool| pool.status())
+            .unwrap_or_default()
     }
 
     /// Forgets what the configuration does not name. Such sessions end with their last connection.
@@ -75,11 +88,22 @@ impl Peers {
         {
             state.pools.clear();
         }
-        state.internal_addresses.clone_from(&config.paths.internal_addresses);
         state
-            .pools
-            .retain(|peer, _| config.peers.get(&peer.cluster).is_some_and(|all| all.contains(&peer.address)));
-        self.traffic.retain(|cluster| config.trust.cluster_domains.values().any(|known| known == cluster));
+            .internal_addresses
+            .clone_from(&config.paths.internal_addresses);
+        state.pools.retain(|peer, _| {
+            config
+                .peers
+                .get(&peer.cluster)
+                .is_some_and(|all| all.contains(&peer.address))
+        });
+        self.traffic.retain(|cluster| {
+            config
+                .trust
+                .cluster_domains
+                .values()
+                .any(|known| known == cluster)
+        });
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -29,7 +29,11 @@ pub struct Permit {
 impl Permits {
     /// Admits at most `max` connections at the same time.
     pub fn new(max: usize) -> Self {
-        Self(Arc::new(Mutex::new(Usage { available: max, reserved: max / 10, held: HashMap::new() })))
+        Self(Arc::new(Mutex::new(Usage {
+            available: max,
+            reserved: max / 10,
+            held: HashMap::new(),
+        })))
     }
 
     /// `None` if there is no permit for `owner`, which is a source address or the trust domain of a cluster.
@@ -42,7 +46,10 @@ impl Permits {
         }
         usage.available -= 1;
         usage.held.insert(owner, held + 1);
-        Some(Permit { permits: self.clone(), owner })
+        Some(Permit {
+            permits: self.clone(),
+            owner,
+        })
     }
 
     /// The number of free permits.
@@ -73,10 +80,14 @@ mod tests {
     #[test]
     fn each_owner_leaves_permits_for_the_next() {
         let permits = Permits::new(1_000);
-        let take_all = |owner| std::iter::from_fn(|| permits.try_acquire(owner)).collect::<Vec<_>>();
+        let take_all =
+            |owner| std::iter::from_fn(|| permits.try_acquire(owner)).collect::<Vec<_>>();
         let held = ["a", "b", "c", "a"].map(take_all);
         assert_eq!(held.each_ref().map(Vec::len), [900, 50, 25, 0]);
         drop(held);
-        assert_eq!((permits.available_permits(), permits.lock().held.len()), (1_000, 0));
+        assert_eq!(
+            (permits.available_permits(), permits.lock().held.len()),
+            (1_000, 0)
+        );
     }
 }

@@ -36,7 +36,10 @@ pub struct RemoteGateway {
 
 impl<'a> From<&'a RemoteGateway> for TargetAddress<'a> {
     fn from(peer: &'a RemoteGateway) -> Self {
-        Self { cluster: Some(&peer.cluster), address: peer.address }
+        Self {
+            cluster: Some(&peer.cluster),
+            address: peer.address,
+        }
     }
 }
 
@@ -61,7 +64,10 @@ impl PeerLinks {
 
     /// Whether a probe has ever met a gateway of the cluster at this address. A cluster can publish any address.
     pub fn is_verified(&self, peer: &RemoteGateway) -> bool {
-        self.all.borrow().get(peer).is_some_and(|link| link.round_trip.is_some())
+        self.all
+            .borrow()
+            .get(peer)
+            .is_some_and(|link| link.round_trip.is_some())
     }
 
     /// Requests an immediate probe of a gateway, because a connection to it failed.
@@ -82,19 +88,24 @@ pub async fn run(proxy: Arc<ProxyState>, drain: DrainWatcher) {
     loop {
         current.mark_unchanged();
         let peers = peers(proxy);
-        for (_, probe) in running.extract_if(.., |(peer, domain), _| peers.get(peer) != Some(domain)) {
+        for (_, probe) in
+            running.extract_if(.., |(peer, domain), _| peers.get(peer) != Some(domain))
+        {
             probe.abort();
         }
         remove_old_peers(proxy, &peers);
         for (peer, domain) in peers.clone() {
-            running.entry((peer.clone(), domain.clone())).or_insert_with(|| {
-                let (probe, handle) =
-                    abortable(async move { probe_periodically(proxy, &peer, &domain).await });
-                probes.push(probe);
-                handle
-            });
+            running
+                .entry((peer.clone(), domain.clone()))
+                .or_insert_with(|| {
+                    let (probe, handle) =
+                        abortable(async move { probe_periodically(proxy, &peer, &domain).await });
+                    probes.push(probe);
+                    handle
+                });
         }
-        let peers_changed = async { while current.changed().await.is_ok() && self::peers(proxy) == peers {} };
+        let peers_changed =
+            async { while current.changed().await.is_ok() && self::peers(proxy) == peers {} };
         let probing = async {
             // Only aborted probes end.
             while probes.next().await.is_some() {}
@@ -109,12 +120,20 @@ pub async fn run(proxy: Arc<ProxyState>, drain: DrainWatcher) {
 }
 
 fn peers(proxy: &ProxyState) -> BTreeMap<RemoteGateway, TrustDomain> {
-    let Some(applied) = proxy.current() else { return BTreeMap::new() };
+    let Some(applied) = proxy.current() else {
+        return BTreeMap::new();
+    };
     let config = &applied.config;
     let of = |(domain, cluster): (&TrustDomain, &ClusterId)| {
         let gateways = config.peers.get(cluster).into_iter().flatten();
         let peer = |address: &SocketAddr| {
-            (RemoteGateway { cluster: cluster.clone(), address: *address }, domain.clone())
+            (
+                RemoteGateway {
+                    cluster: cluster.clone(),
+                    address: *address,
+                },
+                domain.clone(),
+            )
         };
         gateways.map(peer).collect::<Vec<_>>()
     };
@@ -125,7 +144,10 @@ fn peers(proxy: &ProxyState) -> BTreeMap<RemoteGateway, TrustDomain> {
 fn remove_old_peers(proxy: &ProxyState, peers: &BTreeMap<RemoteGateway, TrustDomain>) {
     let clusters: BTreeSet<&ClusterId> = peers.keys().map(|peer| &peer.cluster).collect();
     proxy.links.with(|links| {
-        for removed in links.keys().filter(|peer| !clusters.contains(&peer.cluster)) {
+        for removed in links
+            .keys()
+            .filter(|peer| !clusters.contains(&peer.cluster))
+        {
             proxy.metrics.forget_cluster(&removed.cluster);
         }
         links.retain(|peer, _| peers.contains_key(peer));

@@ -7,7 +7,9 @@ use std::time::Duration;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
 use east_west_gateway_data_path::dial::{self, FirstData};
 use east_west_gateway_data_path::health::{HealthKey, HealthTracker};
-use east_west_gateway_data_path::standard_metrics::{CountedConnection, SeriesKey, StandardMetrics};
+use east_west_gateway_data_path::standard_metrics::{
+    CountedConnection, SeriesKey, StandardMetrics,
+};
 use east_west_gateway_data_path::traffic::TrafficRecorder;
 use east_west_gateway_data_path::tunnel::WindowBudget;
 use east_west_gateway_route::RefusalReason;
@@ -143,7 +145,9 @@ impl ProxyState {
             udp_permits: permits(),
             admission: Admission::new(&limits),
             relay_limits: RelayLimits {
-                idle: limits.idle_seconds.map_or(RelayLimits::NEVER, Duration::from_secs),
+                idle: limits
+                    .idle_seconds
+                    .map_or(RelayLimits::NEVER, Duration::from_secs),
                 lifetime: limits.lifetime_seconds.map(Duration::from_secs),
             },
             limits,
@@ -158,13 +162,17 @@ impl ProxyState {
     /// configuration. Then open connections are checked, and then new ones use it.
     pub fn apply(&self, applied: Arc<AppliedConfig>, bundles: BundleSet) {
         self.bundles.set(bundles);
-        let closed = self.tracker.apply(Arc::clone(&applied), self.bundles.load());
+        let closed = self
+            .tracker
+            .apply(Arc::clone(&applied), self.bundles.load());
         self.peers.retain(&applied.config);
-        self.replicas.update(&applied.config.paths.internal_addresses);
+        self.replicas
+            .update(&applied.config.paths.internal_addresses);
         tracing::info!(version = applied.version, closed, "configuration applied");
         // Last, so that clients that reconnect at once do not get a drained endpoint again.
         if let Some(previous) = self.current.send_replace(Some(Arc::clone(&applied))) {
-            self.tracker.close_drained(&previous.config, &applied.config);
+            self.tracker
+                .close_drained(&previous.config, &applied.config);
         }
     }
 
@@ -180,7 +188,10 @@ impl ProxyState {
 
     /// Identity and bundles for TLS handshakes.
     pub fn credentials(&self) -> Credentials<'_> {
-        Credentials { identity: &self.identity, bundles: &self.bundles }
+        Credentials {
+            identity: &self.identity,
+            bundles: &self.bundles,
+        }
     }
 
     /// Where a connection of a local client is counted. There is no `target` if none was reachable.
@@ -190,15 +201,25 @@ impl ProxyState {
         target: Option<&ClusterId>,
         protocol: TrafficProtocol,
     ) -> TrafficKey {
-        let client = WorkloadId::unknown(self.current().map(|applied| applied.config.trust.cluster.clone()));
+        let client = WorkloadId::unknown(
+            self.current()
+                .map(|applied| applied.config.trust.cluster.clone()),
+        );
         let import = (service.clone(), target.cloned());
-        TrafficKey { edge: Some(Edge::to_import(client, &import, protocol).into()), import: Some(import) }
+        TrafficKey {
+            edge: Some(Edge::to_import(client, &import, protocol).into()),
+            import: Some(import),
+        }
     }
 
     /// Counts a connection in the standard metrics, if they are enabled.
     pub fn count(&self, key: impl FnOnce() -> SeriesKey) -> Option<CountedConnection> {
         let (metrics, applied) = (self.standard_metrics.as_ref()?, self.current()?);
-        metrics.count(key(), &applied.config.trust.cluster, &applied.config.trust.cluster_domains)
+        metrics.count(
+            key(),
+            &applied.config.trust.cluster,
+            &applied.config.trust.cluster_domains,
+        )
     }
 
     /// Whether more than half of the possible sessions of datagrams are open.
@@ -225,16 +246,20 @@ impl ProxyState {
         let record = |endpoint, outcome| match outcome {
             DialOutcome::Connected => self.health.record_success(None, endpoint),
             DialOutcome::Slow => {
-                self.health.record_failure(HealthKey::all_ports(endpoint), Failure::NoResponse);
+                self.health
+                    .record_failure(HealthKey::all_ports(endpoint), Failure::NoResponse);
             }
             DialOutcome::Failed(error) => {
                 self.metrics.dial_failures.inc();
                 let failure = error.failure().unwrap_or(Failure::Refused);
-                self.health.record_failure(HealthKey::all_ports(endpoint), failure);
+                self.health
+                    .record_failure(HealthKey::all_ports(endpoint), failure);
                 tracing::debug!(%endpoint, error = %chain(&error), "endpoint unreachable");
             }
         };
         let dial = |endpoint| dial::connect_tcp(endpoint, first, self.limits.dial());
-        race(next, dial, record).await.ok_or(RefusalReason::Unreachable)
+        race(next, dial, record)
+            .await
+            .ok_or(RefusalReason::Unreachable)
     }
 }

@@ -76,10 +76,14 @@ where
     let activity = Activity::new(tracked);
     let (up, down) = flows(&activity, bytes);
     let outcome = {
-        let copy = pin!(copy(client, server, move |direction, bytes| match direction {
-            Direction::ToServer => up.moved(bytes),
-            Direction::ToClient => down.moved(bytes),
-        }));
+        let copy = pin!(copy(
+            client,
+            server,
+            move |direction, bytes| match direction {
+                Direction::ToServer => up.moved(bytes),
+                Direction::ToClient => down.moved(bytes),
+            }
+        ));
         run_with_limits(copy, &activity, limits, tracked).await
     };
     if !matches!(outcome, RelayOutcome::Finished) {
@@ -90,8 +94,15 @@ where
 
 /// Both directions.
 pub(crate) fn flows<'a>(activity: &'a Activity, bytes: &'a Bytes) -> (Flow<'a>, Flow<'a>) {
-    let flow = |bytes, direction| Flow { activity, bytes, direction };
-    (flow(&bytes.from_client, Direction::ToServer), flow(&bytes.to_client, Direction::ToClient))
+    let flow = |bytes, direction| Flow {
+        activity,
+        bytes,
+        direction,
+    };
+    (
+        flow(&bytes.from_client, Direction::ToServer),
+        flow(&bytes.to_client, Direction::ToClient),
+    )
 }
 
 /// Runs `copy` until it ends or a limit is reached. It is a reference, because each function that owns a future adds its size once more.

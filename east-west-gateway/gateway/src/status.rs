@@ -63,8 +63,17 @@ impl StatusPage {
 }
 
 fn ingress(config: &GatewayConfig) -> Vec<Value> {
-    let tcp = config.ingress.iter().map(|port| route(Transport::Tcp, port));
-    tcp.chain(config.udp_ingress.iter().map(|port| route(Transport::Udp, port))).collect()
+    let tcp = config
+        .ingress
+        .iter()
+        .map(|port| route(Transport::Tcp, port));
+    tcp.chain(
+        config
+            .udp_ingress
+            .iter()
+            .map(|port| route(Transport::Udp, port)),
+    )
+    .collect()
 }
 
 fn route(transport: Transport, (target, route): (&ServicePortId, &ExportedPort)) -> Value {
@@ -127,5 +136,7 @@ fn avoided((key, failure, since): &(HealthKey, Failure, Duration)) -> Value {
 }
 
 fn unix_seconds(time: std::time::SystemTime) -> u64 {
-    time.duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs()
+    time.duration_since(std::time::UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_secs()
 }

@@ -75,9 +75,14 @@ pub async fn accept(
         alpn: alpn.iter().map(|name| name.as_bytes().to_vec()).collect(),
     })
     .map_err(|_| RefusalReason::NotReady)?;
-    let tunnel = inbound.is_proxied.then(|| ProxyTunnel::after(&inbound.bytes, &[]));
+    let tunnel = inbound
+        .is_proxied
+        .then(|| ProxyTunnel::after(&inbound.bytes, &[]));
     let handshake = TlsAcceptor::from(config)
-        .accept(PrefixedIo::new(inbound.bytes, LinkSocket::new(inbound.stream, tunnel)))
+        .accept(PrefixedIo::new(
+            inbound.bytes,
+            LinkSocket::new(inbound.stream, tunnel),
+        ))
         .into_fallible();
     match timeout(limit, handshake).await {
         Err(_elapsed) => Err(RefusalReason::SlowHandshake),
@@ -100,7 +105,9 @@ pub async fn accept(
 
 /// Maps a TLS error that occurred outside of the authorization.
 fn reason(error: &io::Error) -> RefusalReason {
-    let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
+    let inner = error
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match inner.and_then(PeerError::reason_of_tls) {
         Some("no_certificate") => RefusalReason::NoCertificate,
         Some("unknown_issuer") => RefusalReason::UnknownIssuer,

@@ -48,7 +48,9 @@ struct Entry {
 impl Entry {
     fn close(&mut self, reason: CloseReason) -> bool {
         // Fails if the connection has just ended by itself.
-        self.close.take().is_some_and(|close| close.send(reason).is_ok())
+        self.close
+            .take()
+            .is_some_and(|close| close.send(reason).is_ok())
     }
 }
 
@@ -62,8 +64,22 @@ impl ConnectionTracker {
         let key = inner.next;
         inner.next = inner.next.wrapping_add(1);
         let (close, closed) = oneshot::channel();
-        inner.tracked.insert(key, Entry { kind, endpoint: None, close: Some(close) });
-        Ok(TrackedConnection { key, closed, tracker: self.clone(), peer: None, traffic: None, counted: None })
+        inner.tracked.insert(
+            key,
+            Entry {
+                kind,
+                endpoint: None,
+                close: Some(close),
+            },
+        );
+        Ok(TrackedConnection {
+            key,
+            closed,
+            tracker: self.clone(),
+            peer: None,
+            traffic: None,
+            counted: None,
+        })
     }
 
     /// Applies a configuration: closes all connections that it forbids and returns their number.
@@ -73,7 +89,10 @@ impl ConnectionTracker {
     pub fn apply(&self, applied: Arc<AppliedConfig>, bundles: Arc<BundleSet>) -> usize {
         let mut inner = self.lock();
         let mut closed_count = 0_usize;
-        let withdrawn = inner.current.as_ref().is_some_and(|(_, before)| bundles.withdraws_trust_of(before));
+        let withdrawn = inner
+            .current
+            .as_ref()
+            .is_some_and(|(_, before)| bundles.withdraws_trust_of(before));
         for entry in inner.tracked.values_mut() {
             let result = match &entry.kind {
                 ConnectionKind::Relayed { .. } if withdrawn => Err(CloseReason::TrustWithdrawn),
@@ -96,7 +115,11 @@ impl ConnectionTracker {
 
     /// Number of open connections in this direction.
     pub fn count(&self, direction: Direction) -> usize {
-        self.lock().tracked.values().filter(|entry| entry.kind.direction() == direction).count()
+        self.lock()
+            .tracked
+            .values()
+            .filter(|entry| entry.kind.direction() == direction)
+            .count()
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {

@@ -61,15 +61,21 @@ struct Session<'a> {
 /// Runs forever. `configured` is true once all pods have had a certificate, and is sent after each update.
 pub(crate) async fn run(node: &Node, agents: &[AgentEndpoint], configured: watch::Sender<bool>) {
     let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(3));
-    let mut session = Session { node, certificates: BTreeMap::new(), backoff, configured };
+    let mut session = Session {
+        node,
+        certificates: BTreeMap::new(),
+        backoff,
+        configured,
+    };
     let mut logged = String::new();
     for agent in agents.iter().cycle() {
         let Err(error) = session.follow(agent).await;
-        let is_rejected =
-            matches!(&error, SessionError::Call(status) if status.code() == tonic::Code::Unauthenticated);
+        let is_rejected = matches!(&error, SessionError::Call(status) if status.code() == tonic::Code::Unauthenticated);
         if is_rejected
             && node.tunnels.is_some()
-            && node.config.send_if_modified(|config| config.pods.pop_first().is_some())
+            && node
+                .config
+                .send_if_modified(|config| config.pods.pop_first().is_some())
         {
             tracing::error!(
                 "the agent no longer accepts this machine, so its connections are refused; to remove the rules: isthmus-node leave"
@@ -77,7 +83,10 @@ pub(crate) async fn run(node: &Node, agents: &[AgentEndpoint], configured: watch
         }
         node.report(|report| report.sequence = None);
         if std::mem::replace(&mut logged, chain(&error).to_string()) != logged {
-            tracing::warn!(error = logged, "agent unavailable, keeping the last configuration");
+            tracing::warn!(
+                error = logged,
+                "agent unavailable, keeping the last configuration"
+            );
         }
         session.backoff.wait().await;
     }
@@ -89,12 +98,15 @@ impl Session<'_> {
         let own = federation.and_then(|it| it.own_bundle().cloned());
         let connection = agent.open(own).await?;
         let mut ca_replaced = pin!(connection.ca_replaced());
-        let mut client = Client::new(connection.channel).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
+        let mut client =
+            Client::new(connection.channel).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
         // The call stays open as long as its requests do, even without a receiver for the updates.
         let (_following, ended) = oneshot::channel::<Infallible>();
         let reports = WatchStream::new(self.node.report.subscribe()).take_until(ended);
         let mut request = tonic::Request::new(reports);
-        request.metadata_mut().insert(NODE_PROTOCOL, PROTOCOL_VERSION.into());
+        request
+            .metadata_mut()
+            .insert(NODE_PROTOCOL, PROTOCOL_VERSION.into());
         let mut updates = client.watch(request).await?.into_inner();
         let mut reporting = pin!(traffic::report(&self.node.traffic, client.clone()));
         let (mut sequence, mut renew_at) = (None, None);
@@ -116,9 +128,14 @@ impl Session<'_> {
                 () = &mut ca_replaced => return Err(SessionError::CaReplaced),
             }
             renew_at = self.renew(&mut client).await;
-            let is_complete = self.certificates.values().all(|it| it.is_current || it.is_revoked);
-            self.node.report(|report| report.sequence = if is_complete { sequence } else { None });
-            self.configured.send_modify(|configured| *configured |= is_complete);
+            let is_complete = self
+                .certificates
+                .values()
+                .all(|it| it.is_current || it.is_revoked);
+            self.node
+                .report(|report| report.sequence = if is_complete { sequence } else { None });
+            self.configured
+                .send_modify(|configured| *configured |= is_complete);
         }
     }
 
@@ -138,7 +155,8 @@ impl Session<'_> {
                 self.node.bundles.set(bundles);
                 self.certificates.clear();
             }
-            self.certificates.retain(|uid, _| config.pods.get(uid).is_some_and(|pod| pod.member.is_some()));
+            self.certificates
+                .retain(|uid, _| config.pods.get(uid).is_some_and(|pod| pod.member.is_some()));
             for (uid, _) in config.pods.iter().filter(|(_, pod)| pod.member.is_some()) {
                 self.certificates.entry(uid.clone()).or_default();
             }
@@ -149,16 +167,36 @@ impl Session<'_> {
     /// Requests the certificates that are due, and returns the time of the next one.
     async fn renew(&mut self, client: &mut Client) -> Option<Instant> {
         let (bundles, mut next) = (&self.node.bundles, Vec::new());
-        for (uid, Certificate { schedule, is_current, is_revoked }) in &mut self.certificates {
-            let Some(pod) = self.node.pods.borrow().get(uid).cloned() else { continue };
+        for (
+            uid,
+            Certificate {
+                schedule,
+                is_current,
+                is_revoked,
+            },
+        ) in &mut self.certificates
+        {
+            let Some(pod) = self.node.pods.borrow().get(uid).cloned() else {
+                continue;
+            };
             let id = pod.access.borrow().member.id.clone();
-            *is_current =
-                pod.identity.get().is_some_and(|it| *is_current || renewal::is_current(&it, &bundles.load()));
-            let current_identity = |is_current: bool| if is_current { pod.identity.get() } else { None };
+            *is_current = pod
+                .identity
+                .get()
+                .is_some_and(|it| *is_current || renewal::is_current(&it, &bundles.load()));
+            let current_identity =
+                |is_current: bool| if is_current { pod.identity.get() } else { None };
             if schedule.is_due(current_identity(*is_current).as_deref(), &id) {
                 let client = &mut *client;
                 let sign = |csr| async move {
-                    Ok(client.issue(IssueRequest { pod_uid: uid.clone(), csr }).await?.into_inner().chain)
+                    Ok(client
+                        .issue(IssueRequest {
+                            pod_uid: uid.clone(),
+                            csr,
+                        })
+                        .await?
+                        .into_inner()
+                        .chain)
                 };
                 match renewal::issue(&id, bundles, sign).await {
                     Ok(identity) => {

@@ -67,19 +67,34 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
     let ready = process.readiness.register("the rules of the ambient pods");
     let (agents, rules) = match &node.settings.host {
         Host::Kubernetes(config) => (
-            vec![AgentEndpoint::new(&config.agent, &config.agent_ca, &config.agent_token_file, None)],
+            vec![AgentEndpoint::new(
+                &config.agent,
+                &config.agent_ca,
+                &config.agent_token_file,
+                None,
+            )],
             Either::Left(Reconciler::new(Arc::clone(&node), config, ready)?.run(is_configured)),
         ),
         Host::Machine(config) => (
             config.agents(),
-            Either::Right(machine::run(Arc::clone(&node), config.probe.clone(), is_configured, ready)),
+            Either::Right(machine::run(
+                Arc::clone(&node),
+                config.probe.clone(),
+                is_configured,
+                ready,
+            )),
         ),
     };
     process.tasks.spawn(
         "admin endpoint",
-        admin.metrics(registry).json("/status", move || status(&page)).run(drain.clone()),
+        admin
+            .metrics(registry)
+            .json("/status", move || status(&page))
+            .run(drain.clone()),
     );
-    process.tasks.spawn("unused memory", memory::return_unused(drain.clone()));
+    process
+        .tasks
+        .spawn("unused memory", memory::return_unused(drain.clone()));
     // Both continue during the drain, so that policies and revocations apply to the remaining connections.
     process.tasks.spawn_fallible("pods", async move {
         tokio::select! {

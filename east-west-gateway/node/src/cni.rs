@@ -54,7 +54,13 @@ pub(crate) struct Plugin {
 
 impl Plugin {
     pub(crate) fn new(cni: Cni, root: PathBuf, containerd: Containerd) -> Self {
-        Self { cni, root, containerd, installed: None, renamed_at: None }
+        Self {
+            cni,
+            root,
+            containerd,
+            installed: None,
+            renamed_at: None,
+        }
     }
 
     /// Holds exactly these pods, and lets those that wait continue without connections.
@@ -65,13 +71,18 @@ impl Plugin {
         self.containerd.refresh();
         let (root, pods) = (self.root.clone(), self.cni.bin_dir.join(PODS));
         let (result, waiting) = netns::in_root(&root, || {
-            let waiting = uids.iter().filter_map(|uid| Some((uid, waiting_network(&pods.join(uid), uid)?)));
+            let waiting = uids
+                .iter()
+                .filter_map(|uid| Some((uid, waiting_network(&pods.join(uid), uid)?)));
             Ok((self.update(uids), waiting.collect::<Vec<_>>()))
         })
         .map_err(|error| {
             format!("no access to the files of the node: {error}; allow SYS_CHROOT, or {DISABLE}")
         })?;
-        for (uid, network) in waiting.into_iter().filter(|(_, network)| network.id != node.id) {
+        for (uid, network) in waiting
+            .into_iter()
+            .filter(|(_, network)| network.id != node.id)
+        {
             network.nft(&rules::hold())?;
             netns::in_root(&root, || fs::write(pods.join(uid), ""))
                 .map_err(|error| self.bin_dir_error(error))?;
@@ -86,7 +97,8 @@ impl Plugin {
         }
         let was_renamed_within = |time| self.renamed_at.is_some_and(|at| at.elapsed() < time);
         // The failure outlasts the pause, so that it does not end with each attempt.
-        let (is_paused, is_exclusive) = (was_renamed_within(RETEST), was_renamed_within(RETEST * 2));
+        let (is_paused, is_exclusive) =
+            (was_renamed_within(RETEST), was_renamed_within(RETEST * 2));
         let config = self.prepare(uids);
         let written = match &config {
             // The plugin stays, because the runtime calls it when pods end.
@@ -96,27 +108,40 @@ impl Plugin {
             Ok(_) => Ok(()),
             Err(_) => chain::remove(conf_dir),
         };
-        config?
-            .ok_or_else(|| format!("{} has no CNI configuration; {CHECK_DIRECTORIES}", conf_dir.display()))?;
-        written.map_err(|error| format!("cannot write to {}: {error}; {DISABLE}", conf_dir.display()))?;
+        config?.ok_or_else(|| {
+            format!(
+                "{} has no CNI configuration; {CHECK_DIRECTORIES}",
+                conf_dir.display()
+            )
+        })?;
+        written.map_err(|error| {
+            format!("cannot write to {}: {error}; {DISABLE}", conf_dir.display())
+        })?;
         if self.containerd.is_pending() {
             return Err("containerd does not answer; read its log on the node".to_owned());
         }
         if is_exclusive {
-            return Err(format!("Cilium renames {COPY}; set cni.exclusive=false in Cilium, or {DISABLE}"));
+            return Err(format!(
+                "Cilium renames {COPY}; set cni.exclusive=false in Cilium, or {DISABLE}"
+            ));
         }
         Ok(())
     }
 
     /// Does all that must precede the copy, and returns its content as [`chain::with_plugin`] does.
     fn prepare(&mut self, uids: &BTreeSet<&str>) -> Result<Option<String>, String> {
-        self.containerd.directories.as_ref().map_or(Ok(()), |used| used.compare(&self.cni))?;
+        self.containerd
+            .directories
+            .as_ref()
+            .map_or(Ok(()), |used| used.compare(&self.cni))?;
         self.install()?;
         self.list(uids).map_err(|error| self.bin_dir_error(error))?;
         let Cni { conf_dir, bin_dir } = &self.cni;
         let config = chain::with_plugin(conf_dir).map_err(|cause| format!("{cause}; {DISABLE}"))?;
         // The runtime would not find the plugin in a directory that it does not search.
-        let plugins = config.as_deref().and_then(|config| json::parts(json::member(config, "plugins")?));
+        let plugins = config
+            .as_deref()
+            .and_then(|config| json::parts(json::member(config, "plugins")?));
         for plugin in plugins.into_iter().flatten() {
             let name = json::string(plugin, "type").unwrap_or_default();
             if !bin_dir.join(name).is_file() {
@@ -127,10 +152,14 @@ impl Plugin {
             }
         }
         // A copy that outlasts the plugin would also keep the node proxy from starting.
-        let is_volatile =
-            |directory: &&PathBuf| statfs(*directory).is_ok_and(|it| it.filesystem_type() == TMPFS_MAGIC);
+        let is_volatile = |directory: &&PathBuf| {
+            statfs(*directory).is_ok_and(|it| it.filesystem_type() == TMPFS_MAGIC)
+        };
         match [conf_dir, bin_dir].into_iter().find(is_volatile) {
-            Some(directory) => Err(format!("a reboot empties {}; {DISABLE}", directory.display())),
+            Some(directory) => Err(format!(
+                "a reboot empties {}; {DISABLE}",
+                directory.display()
+            )),
             None => Ok(config),
         }
     }
@@ -138,7 +167,10 @@ impl Plugin {
     fn install(&mut self) -> Result<(), String> {
         let Cni { conf_dir, bin_dir } = &self.cni;
         if !bin_dir.is_dir() {
-            return Err(format!("{} does not exist; {CHECK_DIRECTORIES}", bin_dir.display()));
+            return Err(format!(
+                "{} does not exist; {CHECK_DIRECTORIES}",
+                bin_dir.display()
+            ));
         }
         let plugin = bin_dir.join(PLUGIN);
         if let Some((at, result)) = &self.installed
@@ -161,12 +193,18 @@ impl Plugin {
                 fs::remove_file(entry.path())?;
             }
         }
-        let mut missing = uids.iter().map(|uid| pods.join(uid)).filter(|file| !file.exists());
+        let mut missing = uids
+            .iter()
+            .map(|uid| pods.join(uid))
+            .filter(|file| !file.exists());
         missing.try_for_each(|file| update(&file, "", 0o600))
     }
 
     fn bin_dir_error(&self, error: io::Error) -> String {
-        format!("{error}; make {} writable and executable, or {DISABLE}", self.cni.bin_dir.display())
+        format!(
+            "{error}; make {} writable and executable, or {DISABLE}",
+            self.cni.bin_dir.display()
+        )
     }
 }
 
@@ -178,6 +216,8 @@ fn waiting_network(file: &Path, uid: &str) -> Option<Network> {
     if !environment.contains(&format!("K8S_POD_UID={uid}")) {
         return None;
     }
-    let path = environment.split('\0').find_map(|variable| variable.strip_prefix("CNI_NETNS="))?;
+    let path = environment
+        .split('\0')
+        .find_map(|variable| variable.strip_prefix("CNI_NETNS="))?;
     Network::at(path.into()).ok()
 }

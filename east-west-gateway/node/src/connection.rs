@@ -70,7 +70,10 @@ pub(crate) struct Connection<'a> {
 
 impl PodProxy {
     pub(crate) fn credentials(&self) -> Credentials<'_> {
-        Credentials { identity: &self.pod.identity, bundles: &self.node.bundles }
+        Credentials {
+            identity: &self.pod.identity,
+            bundles: &self.node.bundles,
+        }
     }
 
     /// Connects from the network namespace of the pod.
@@ -81,18 +84,32 @@ impl PodProxy {
         first: FirstData,
         limit: Duration,
     ) -> Result<TcpStream, DialError> {
-        let socket =
-            self.network.enter(if address.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 });
+        let socket = self.network.enter(if address.is_ipv4() {
+            TcpSocket::new_v4
+        } else {
+            TcpSocket::new_v6
+        });
         let socket = socket.map_err(DialError::Connect)?;
-        SockRef::from(&socket).set_mark(mark).map_err(DialError::Connect)?;
-        connect_socket(socket, address, first, limit).await.inspect(reset)
+        SockRef::from(&socket)
+            .set_mark(mark)
+            .map_err(DialError::Connect)?;
+        connect_socket(socket, address, first, limit)
+            .await
+            .inspect(reset)
     }
 
     /// Connects over loopback and without NAT, so the connection needs no keepalive. A probe could cross a probe of the application,
     /// which then gets no answer; grpc-go closes the connection after that.
-    pub(crate) async fn connect_application(&self, address: SocketAddr) -> Result<TcpStream, DialError> {
-        let stream = self.connect(address, TO_APPLICATION, FirstData::Unknown, NO_TIMEOUT).await?;
-        SockRef::from(&stream).set_keepalive(false).map_err(DialError::Connect)?;
+    pub(crate) async fn connect_application(
+        &self,
+        address: SocketAddr,
+    ) -> Result<TcpStream, DialError> {
+        let stream = self
+            .connect(address, TO_APPLICATION, FirstData::Unknown, NO_TIMEOUT)
+            .await?;
+        SockRef::from(&stream)
+            .set_keepalive(false)
+            .map_err(DialError::Connect)?;
         Ok(stream)
     }
 }
@@ -111,11 +128,17 @@ impl<'a> Connection<'a> {
 
     /// Fails with the reason if the present configuration forbids the connection.
     pub(crate) fn authorize(&self) -> Result<(), String> {
-        if self.peer.as_ref().is_some_and(|peer| !self.proxy.node.bundles.load().still_trusts(peer)) {
+        if self
+            .peer
+            .as_ref()
+            .is_some_and(|peer| !self.proxy.node.bundles.load().still_trusts(peer))
+        {
             return Err("the peer is no longer trusted".to_owned());
         }
         let access = self.proxy.pod.access.borrow();
-        self.inbound.as_ref().map_or(Ok(()), |inbound| access.member.authorize(&access.federation, inbound))
+        self.inbound.as_ref().map_or(Ok(()), |inbound| {
+            access.member.authorize(&access.federation, inbound)
+        })
     }
 
     /// Reports a connection that reached no application.
@@ -131,11 +154,20 @@ impl<'a> Connection<'a> {
     /// already received `sent_bytes`.
     pub(crate) async fn relay(&self, client: &mut Client, server: &mut Server, sent_bytes: usize) {
         let (counted, bytes) = (self.count(|key| key), [0, 0].map(AtomicUsize::new));
-        let call = self.traffic_key(true).map(|key| self.proxy.node.traffic.connected(key, self.started, 0));
+        let call = self
+            .traffic_key(true)
+            .map(|key| self.proxy.node.traffic.connected(key, self.started, 0));
         let moved = |direction, count| {
             let [from_client, to_client] = &bytes;
-            if direction == Direction::ToServer { from_client } else { to_client }.fetch_add(count, Relaxed);
-            counted.iter().for_each(|counted| counted.moved(direction, count));
+            if direction == Direction::ToServer {
+                from_client
+            } else {
+                to_client
+            }
+            .fetch_add(count, Relaxed);
+            counted
+                .iter()
+                .for_each(|counted| counted.moved(direction, count));
             call.iter().for_each(|call| call.moved(direction, count));
         };
         if sent_bytes > 0 {
@@ -173,14 +205,18 @@ impl<'a> Connection<'a> {
 
     fn denies_all_requests(&self) -> bool {
         let access = self.proxy.pod.access.borrow();
-        self.inbound
-            .as_ref()
-            .is_some_and(|inbound| access.member.denies_all_requests(&access.federation, inbound))
+        self.inbound.as_ref().is_some_and(|inbound| {
+            access
+                .member
+                .denies_all_requests(&access.federation, inbound)
+        })
     }
 
     /// Its data was counted on the way to the waypoint.
     fn is_from_waypoint(&self) -> bool {
-        self.inbound.as_ref().is_some_and(|inbound| inbound.hop == Hop::FromWaypoint)
+        self.inbound
+            .as_ref()
+            .is_some_and(|inbound| inbound.hop == Hop::FromWaypoint)
     }
 
     fn traffic_key(&self, is_connected: bool) -> Option<TrafficKey> {
@@ -195,7 +231,11 @@ impl<'a> Connection<'a> {
             return None;
         }
         let Access { member, federation } = self.proxy.pod.access.borrow().clone();
-        let reporter = if self.inbound.is_some() { Reporter::Destination } else { Reporter::Source };
+        let reporter = if self.inbound.is_some() {
+            Reporter::Destination
+        } else {
+            Reporter::Source
+        };
         let pod = (Arc::clone(&member.workload), member.id.clone());
         let key = SeriesKey::of_pod(reporter, pod, self.service.clone(), self.peer.as_ref());
         self.proxy.node.metrics.count(

@@ -47,7 +47,9 @@ enum Content {
 impl Handshake {
     /// The waypoint of a pod can change during a session.
     pub(crate) fn hop(&self, member: &Member, port: u16) -> Hop {
-        let Some(waypoint) = &member.waypoint else { return Hop::Direct };
+        let Some(waypoint) = &member.waypoint else {
+            return Hop::Direct;
+        };
         match (&self.content, waypoint.is_http(port)) {
             _ if waypoint.server_name == self.server_name => Hop::FromWaypoint,
             (Content::Http, None | Some(true)) | (Content::Unknown, Some(true)) => Hop::ToWaypoint,
@@ -59,7 +61,10 @@ impl Handshake {
     pub(crate) fn needs_late_detection(&self, member: &Member, port: u16) -> bool {
         matches!(self.content, Content::Unknown)
             && self.hop(member, port) == Hop::NotHttp
-            && member.waypoint.as_ref().is_some_and(|waypoint| waypoint.is_http(port).is_none())
+            && member
+                .waypoint
+                .as_ref()
+                .is_some_and(|waypoint| waypoint.is_http(port).is_none())
     }
 }
 
@@ -70,11 +75,20 @@ pub(crate) async fn accept(
     mut stream: TcpStream,
     port: u16,
 ) -> io::Result<(Client, Handshake)> {
-    let pause = if member.policy.required.contains(port) { HANDSHAKE_TIMEOUT / 2 } else { DETECTION_TIME };
+    let pause = if member.policy.required.contains(port) {
+        HANDSHAKE_TIMEOUT / 2
+    } else {
+        DETECTION_TIME
+    };
     let (hello, mut bytes) = read_hello(&mut stream, pause).await?;
     let (is_tls, waypoint) = (hello.is_some(), member.waypoint.as_ref());
     let (server_name, protocols) = hello
-        .map(|hello| (String::from(hello.server_name.unwrap_or_default()), hello.alpn))
+        .map(|hello| {
+            (
+                String::from(hello.server_name.unwrap_or_default()),
+                hello.alpn,
+            )
+        })
         .unwrap_or_default();
     if !server_name.starts_with(SNI_PREFIX)
         && waypoint.is_none_or(|waypoint| waypoint.server_name != server_name)
@@ -89,11 +103,26 @@ pub(crate) async fn accept(
             Content::Unknown
         };
         let client = Either::Left(PrefixedIo::new(bytes, stream));
-        return Ok((client, Handshake { peer: None, server_name, protocols, content }));
+        return Ok((
+            client,
+            Handshake {
+                peer: None,
+                server_name,
+                protocols,
+                content,
+            },
+        ));
     }
-    let offers = |name: &&str| protocols.iter().any(|protocol| **protocol == *name.as_bytes());
-    let content =
-        if ["h2", "http/1.1", HTTP_ALPN].iter().any(offers) { Content::Http } else { Content::Unknown };
+    let offers = |name: &&str| {
+        protocols
+            .iter()
+            .any(|protocol| **protocol == *name.as_bytes())
+    };
+    let content = if ["h2", "http/1.1", HTTP_ALPN].iter().any(offers) {
+        Content::Http
+    } else {
+        Content::Unknown
+    };
     let recorder = Arc::new(PeerRecorder::default());
     let config = server_config(ServerTls {
         identity: proxy.pod.identity.clone(),
@@ -101,16 +130,32 @@ pub(crate) async fn accept(
         client_auth: ClientAuth::Required,
         authorize: recorder.clone(),
         // Envoy must not select a version of HTTP by the result.
-        alpn: [SESSION_ALPN, PREAMBLE_ALPN].into_iter().filter(offers).map(Vec::from).collect(),
+        alpn: [SESSION_ALPN, PREAMBLE_ALPN]
+            .into_iter()
+            .filter(offers)
+            .map(Vec::from)
+            .collect(),
     });
-    let mut stream =
-        TlsAcceptor::from(config.map_err(io::Error::other)?).accept(PrefixedIo::new(bytes, stream)).await?;
+    let mut stream = TlsAcceptor::from(config.map_err(io::Error::other)?)
+        .accept(PrefixedIo::new(bytes, stream))
+        .await?;
     if preamble::is_negotiated(stream.get_ref().1) {
         let _client_key = preamble::read_key(&mut stream).await?;
     }
-    let peer = recorder.peer().cloned().ok_or(io::ErrorKind::PermissionDenied)?;
+    let peer = recorder
+        .peer()
+        .cloned()
+        .ok_or(io::ErrorKind::PermissionDenied)?;
     let client = Either::Right(Either::Left(stream.into()));
-    Ok((client, Handshake { peer: Some(peer), server_name, protocols, content }))
+    Ok((
+        client,
+        Handshake {
+            peer: Some(peer),
+            server_name,
+            protocols,
+            content,
+        },
+    ))
 }
 
 /// Returns the ClientHello, if the client sends one without a longer pause, and all bytes that were read.
@@ -121,7 +166,11 @@ async fn read_hello(
     let (mut parser, mut bytes) = (HelloParser::default(), Vec::with_capacity(2_048));
     while bytes.len() <= MAX_WIRE {
         let before = bytes.len();
-        if timeout(pause, stream.read_buf(&mut bytes)).await.unwrap_or(Ok(0))? == 0 {
+        if timeout(pause, stream.read_buf(&mut bytes))
+            .await
+            .unwrap_or(Ok(0))?
+            == 0
+        {
             break;
         }
         match parser.feed(bytes.get(before..).unwrap_or_default()) {
@@ -137,7 +186,9 @@ async fn read_hello(
 pub(crate) async fn reply(client: &mut Client, is_connected: bool) -> io::Result<()> {
     match client {
         Either::Left(_plain) => return Ok(()),
-        Either::Right(Either::Left(envoy)) if envoy.get_ref().1.alpn_protocol().is_none() => return Ok(()),
+        Either::Right(Either::Left(envoy)) if envoy.get_ref().1.alpn_protocol().is_none() => {
+            return Ok(());
+        }
         Either::Right(_) => {}
     }
     if !is_connected {
@@ -157,7 +208,10 @@ mod tests {
         for sent in [&b""[..], b"GET / HTTP/1.1\r\n", b"\x16\x03"] {
             let (mut client, mut server) = tokio::io::duplex(64);
             client.write_all(sent).await.unwrap();
-            assert_eq!(read_hello(&mut server, DETECTION_TIME).await.unwrap(), (None, sent.to_vec()));
+            assert_eq!(
+                read_hello(&mut server, DETECTION_TIME).await.unwrap(),
+                (None, sent.to_vec())
+            );
         }
     }
 }

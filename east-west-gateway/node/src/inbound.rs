@@ -27,18 +27,34 @@ struct Origin {
 }
 
 pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
-    let Accepted { stream, source, destination, permit } = accepted;
+    let Accepted {
+        stream,
+        source,
+        destination,
+        permit,
+    } = accepted;
     let member = Arc::clone(&proxy.pod.access.borrow().member);
     // Boxed, so that an open connection does not keep the memory of its handshake.
-    let accepted =
-        Box::pin(timeout(HANDSHAKE_TIMEOUT, handshake::accept(&proxy, &member, stream, destination.port())))
-            .await;
-    let accepted = accepted.unwrap_or_else(|elapsed| Err(elapsed.into())).inspect_err(|error| {
-        proxy.node.rejected.inc();
-        tracing::debug!(pod = proxy.pod.name, %source, %error, "handshake failed");
-    });
-    let Ok((client, handshake)) = accepted else { return };
-    let origin = Origin { proxy, source, destination, handshake };
+    let accepted = Box::pin(timeout(
+        HANDSHAKE_TIMEOUT,
+        handshake::accept(&proxy, &member, stream, destination.port()),
+    ))
+    .await;
+    let accepted = accepted
+        .unwrap_or_else(|elapsed| Err(elapsed.into()))
+        .inspect_err(|error| {
+            proxy.node.rejected.inc();
+            tracing::debug!(pod = proxy.pod.name, %source, %error, "handshake failed");
+        });
+    let Ok((client, handshake)) = accepted else {
+        return;
+    };
+    let origin = Origin {
+        proxy,
+        source,
+        destination,
+        handshake,
+    };
     match client {
         Either::Right(Either::Left(client))
             if client.get_ref().1.alpn_protocol() == Some(SESSION_ALPN.as_bytes()) =>
@@ -52,7 +68,10 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
 async fn serve_session(origin: &Arc<Origin>, mut client: TlsClient, permits: &Arc<Semaphore>) {
     let Origin { proxy, source, .. } = &**origin;
     let accept = |stream, permit| {
-        let (origin, member) = (Arc::clone(origin), Arc::clone(&proxy.pod.access.borrow().member));
+        let (origin, member) = (
+            Arc::clone(origin),
+            Arc::clone(&proxy.pod.access.borrow().member),
+        );
         proxy.node.connections.spawn("connection", async move {
             serve_connection(&origin, member, Either::Right(Either::Right(stream))).await;
             drop(permit);
@@ -61,7 +80,12 @@ async fn serve_session(origin: &Arc<Origin>, mut client: TlsClient, permits: &Ar
     client.get_mut().1.set_buffer_limit(SEND_BUFFER);
     if let Some(Err(error)) = proxy
         .ended
-        .run_until_cancelled(Box::pin(session::serve(client, permits, &proxy.budget, accept)))
+        .run_until_cancelled(Box::pin(session::serve(
+            client,
+            permits,
+            &proxy.budget,
+            accept,
+        )))
         .await
     {
         tracing::debug!(pod = proxy.pod.name, %source, %error, "session failed");
@@ -70,13 +94,22 @@ async fn serve_session(origin: &Arc<Origin>, mut client: TlsClient, permits: &Ar
 
 async fn serve_connection(origin: &Origin, member: Arc<Member>, mut client: Client) {
     let mut connection = Connection::new(&origin.proxy, origin.source, origin.destination);
-    let needs_detection = origin.handshake.needs_late_detection(&member, origin.destination.port());
-    let Some(mut server) = Box::pin(connect(origin, member, &mut connection, &mut client)).await else {
+    let needs_detection = origin
+        .handshake
+        .needs_late_detection(&member, origin.destination.port());
+    let Some(mut server) = Box::pin(connect(origin, member, &mut connection, &mut client)).await
+    else {
         return;
     };
     let mut sent_bytes = 0;
     if needs_detection {
-        let Some(sent) = Box::pin(divert_http(origin, &mut connection, &mut client, &mut server)).await
+        let Some(sent) = Box::pin(divert_http(
+            origin,
+            &mut connection,
+            &mut client,
+            &mut server,
+        ))
+        .await
         else {
             return;
         };
@@ -92,39 +125,70 @@ async fn divert_http(
     client: &mut Client,
     server: &mut Server,
 ) -> Option<usize> {
-    let Either::Left(Either::Left(application)) = server else { return Some(0) };
-    let detected = connection.while_allowed(late_detection::detect(client, application.get_mut())).await;
-    let (received, is_partly_sent) =
-        match detected.inspect_err(|error| connection.log([0, 0], Some(error))).ok()? {
-            Detected::Other { bytes } => return Some(bytes),
-            Detected::Http { received, is_partly_sent } => (received, is_partly_sent),
-        };
+    let Either::Left(Either::Left(application)) = server else {
+        return Some(0);
+    };
+    let detected = connection
+        .while_allowed(late_detection::detect(client, application.get_mut()))
+        .await;
+    let (received, is_partly_sent) = match detected
+        .inspect_err(|error| connection.log([0, 0], Some(error)))
+        .ok()?
+    {
+        Detected::Other { bytes } => return Some(bytes),
+        Detected::Http {
+            received,
+            is_partly_sent,
+        } => (received, is_partly_sent),
+    };
     // Without a reset, a server can take the beginning of a line for a request.
     if !is_partly_sent {
         close_server(server);
     }
     connection.inbound.as_mut()?.hop = Hop::ToWaypoint;
-    let connected =
-        waypoint::connect(&origin.proxy, connection, connection.inbound.as_ref()?, origin.source.port())
-            .await;
-    *server = connected.inspect_err(|error| connection.fail(RefusalReason::Unreachable, error)).ok()?;
+    let connected = waypoint::connect(
+        &origin.proxy,
+        connection,
+        connection.inbound.as_ref()?,
+        origin.source.port(),
+    )
+    .await;
+    *server = connected
+        .inspect_err(|error| connection.fail(RefusalReason::Unreachable, error))
+        .ok()?;
     let send = async {
         server.write_all(&received).await?;
         server.flush().await
     };
-    connection.while_allowed(send).await.inspect_err(|error| connection.log([0, 0], Some(error))).ok()?;
+    connection
+        .while_allowed(send)
+        .await
+        .inspect_err(|error| connection.log([0, 0], Some(error)))
+        .ok()?;
     Some(received.len())
 }
 
 /// Authorizes the client, and connects to the application or the waypoint. Reports its failures.
 async fn connect(
-    &Origin { ref proxy, source, destination, ref handshake }: &Origin,
+    &Origin {
+        ref proxy,
+        source,
+        destination,
+        ref handshake,
+    }: &Origin,
     member: Arc<Member>,
     connection: &mut Connection<'_>,
     client: &mut Client,
 ) -> Option<Server> {
-    let (Handshake { peer, server_name, protocols, .. }, hop) =
-        (handshake, handshake.hop(&member, destination.port()));
+    let (
+        Handshake {
+            peer,
+            server_name,
+            protocols,
+            ..
+        },
+        hop,
+    ) = (handshake, handshake.hop(&member, destination.port()));
     let mut inbound = Inbound {
         client: peer.as_ref().map(|peer| peer.id.clone()),
         routed_for: None,
@@ -137,21 +201,29 @@ async fn connect(
         server_name: server_name.clone(),
         hop,
     };
-    let resolved = inbound.resolve_client(member.waypoint.as_ref(), protocols).map_err(String::from);
+    let resolved = inbound
+        .resolve_client(member.waypoint.as_ref(), protocols)
+        .map_err(String::from);
     connection.service = member.port_services.get(&destination.port()).cloned();
     (connection.inbound, connection.peer) = (Some(inbound), peer.clone());
     let authorized = resolved.and_then(|()| connection.authorize());
-    authorized.inspect_err(|reason| connection.fail(RefusalReason::PolicyDenied, reason)).ok()?;
+    authorized
+        .inspect_err(|reason| connection.fail(RefusalReason::PolicyDenied, reason))
+        .ok()?;
 
     let server = match &connection.inbound {
         Some(inbound) if hop == Hop::ToWaypoint => {
             waypoint::connect(proxy, connection, inbound, source.port()).await
         }
-        _ => {
-            proxy.connect_application(destination).await.map(plain).map_err(|error| chain(&error).to_string())
-        }
+        _ => proxy
+            .connect_application(destination)
+            .await
+            .map(plain)
+            .map_err(|error| chain(&error).to_string()),
     };
     // The relay notices if the client has disconnected.
     let _disconnected = handshake::reply(client, server.is_ok()).await;
-    server.inspect_err(|error| connection.fail(RefusalReason::Unreachable, error)).ok()
+    server
+        .inspect_err(|error| connection.fail(RefusalReason::Unreachable, error))
+        .ok()
 }

@@ -16,7 +16,10 @@ const FIRST_READ_BYTES: usize = 2_048;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Detected {
     /// `is_partly_sent` tells whether the application has received the beginning of the request line.
-    Http { received: Vec<u8>, is_partly_sent: bool },
+    Http {
+        received: Vec<u8>,
+        is_partly_sent: bool,
+    },
     /// The application has received all of these bytes.
     Other { bytes: usize },
 }
@@ -37,11 +40,18 @@ pub(crate) async fn detect(
         // Servers ignore empty lines before a request (RFC 9112 section 2.2).
         let protocol = ClientProtocol::detect(received.trim_ascii_start());
         if matches!(protocol, ClientProtocol::Http1 | ClientProtocol::Http2) {
-            return Ok(Detected::Http { received, is_partly_sent: sent > 0 });
+            return Ok(Detected::Http {
+                received,
+                is_partly_sent: sent > 0,
+            });
         }
-        application.write_all(received.get(sent..).unwrap_or_default()).await?;
+        application
+            .write_all(received.get(sent..).unwrap_or_default())
+            .await?;
         if count == 0 || protocol == ClientProtocol::Other || received.len() > MAX_LINE {
-            return Ok(Detected::Other { bytes: received.len() });
+            return Ok(Detected::Other {
+                bytes: received.len(),
+            });
         }
     }
 }
@@ -55,10 +65,16 @@ mod tests {
     /// The result for a client that sends two parts and closes, and what the application has received.
     async fn detect_parts(first: &str, second: &str) -> (Detected, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut application = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut application = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
         let ((mut server, _), mut text) = (listener.accept().await.unwrap(), String::new());
-        let detected =
-            detect(&mut first.as_bytes().chain(second.as_bytes()), &mut application).await.unwrap();
+        let detected = detect(
+            &mut first.as_bytes().chain(second.as_bytes()),
+            &mut application,
+        )
+        .await
+        .unwrap();
         drop(application);
         server.read_to_string(&mut text).await.unwrap();
         (detected, text)
@@ -69,12 +85,18 @@ mod tests {
         let line = "GET / HTTP/1.1\r\n";
         for (first, second) in [("", line), ("\r\n", line), ("GET / HT", "TP/1.1\r\n")] {
             let received = [first, second].concat().into_bytes();
-            let http = Detected::Http { received, is_partly_sent: !first.is_empty() };
+            let http = Detected::Http {
+                received,
+                is_partly_sent: !first.is_empty(),
+            };
             assert_eq!(detect_parts(first, second).await, (http, first.to_owned()));
         }
         for (first, second) in [("", ""), ("PI", "NG"), ("HELO", " a\r\n"), ("", "\x16\x03")] {
             let all = [first, second].concat();
-            assert_eq!(detect_parts(first, second).await, (Detected::Other { bytes: all.len() }, all));
+            assert_eq!(
+                detect_parts(first, second).await,
+                (Detected::Other { bytes: all.len() }, all)
+            );
         }
     }
 }

@@ -43,7 +43,11 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    pub(crate) fn start(node: &Arc<Node>, pod: Arc<Pod>, network: &Arc<Network>) -> io::Result<Self> {
+    pub(crate) fn start(
+        node: &Arc<Node>,
+        pod: Arc<Pod>,
+        network: &Arc<Network>,
+    ) -> io::Result<Self> {
         let (inbound_port, inbound) =
             network.enter(|| bind(Ipv4Addr::UNSPECIFIED, Ipv6Addr::UNSPECIFIED, INBOUND_PORTS))?;
         let (outbound_port, outbound) =
@@ -62,7 +66,12 @@ impl Listeners {
         let tasks = Tasks::new();
         spawn(&tasks, inbound, &proxy, inbound::serve);
         spawn(&tasks, outbound, &proxy, outbound::serve);
-        Ok(Self { inbound_port, outbound_port, proxy, _tasks: tasks })
+        Ok(Self {
+            inbound_port,
+            outbound_port,
+            proxy,
+            _tasks: tasks,
+        })
     }
 
     /// False if the pod was missing in a configuration since their start. They would not get its later policies.
@@ -85,12 +94,20 @@ fn bind(ipv4: Ipv4Addr, ipv6: Ipv6Addr, ports: Range<u16>) -> io::Result<(u16, V
             (first, second) => return Ok((port, [first?].into_iter().chain(second).collect())),
         }
     }
-    Err(io::Error::other(format!("the ports {} to {} are in use", ports.start, ports.end - 1)))
+    Err(io::Error::other(format!(
+        "the ports {} to {} are in use",
+        ports.start,
+        ports.end - 1
+    )))
 }
 
 fn listen(address: IpAddr, port: u16) -> io::Result<TcpListener> {
     let address = SocketAddr::new(address, port);
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), None)?;
+    let socket = Socket::new(
+        Domain::for_address(address),
+        Type::STREAM.nonblocking(),
+        None,
+    )?;
     if address.is_ipv6() {
         socket.set_only_v6(true)?;
     }
@@ -107,7 +124,9 @@ fn spawn<F: Future<Output = ()> + Send + 'static>(
     proxy: &Arc<PodProxy>,
     serve: fn(Arc<PodProxy>, Accepted) -> F,
 ) {
-    let permits = Arc::new(Semaphore::new(proxy.node.settings.max_connections.get() as usize));
+    let permits = Arc::new(Semaphore::new(
+        proxy.node.settings.max_connections.get() as usize
+    ));
     for listener in listeners {
         let (proxy, permits) = (Arc::clone(proxy), Arc::clone(&permits));
         tasks.spawn("listener", async move {
@@ -116,10 +135,16 @@ fn spawn<F: Future<Output = ()> + Send + 'static>(
                     Ok((stream, source)) => {
                         // Until a proper end, also a crash of the proxy must not look like the end of the data.
                         reset(&stream);
-                        match original_destination(&stream).zip(Arc::clone(&permits).try_acquire_owned().ok())
+                        match original_destination(&stream)
+                            .zip(Arc::clone(&permits).try_acquire_owned().ok())
                         {
                             Some((destination, permit)) => {
-                                let accepted = Accepted { stream, source, destination, permit };
+                                let accepted = Accepted {
+                                    stream,
+                                    source,
+                                    destination,
+                                    permit,
+                                };
                                 proxy
                                     .node
                                     .connections
@@ -141,7 +166,11 @@ fn spawn<F: Future<Output = ()> + Send + 'static>(
 /// `None` if forwarding would loop, or would expose a port on loopback.
 fn original_destination(stream: &TcpStream) -> Option<SocketAddr> {
     let (socket, local) = (SockRef::from(stream), stream.local_addr().ok()?);
-    let original = if local.is_ipv4() { socket.original_dst_v4() } else { socket.original_dst_v6() };
+    let original = if local.is_ipv4() {
+        socket.original_dst_v4()
+    } else {
+        socket.original_dst_v6()
+    };
     let original = original.ok()?.as_socket()?;
     let address = original.ip().to_canonical();
     (original != local && !address.is_loopback() && !address.is_unspecified()).then_some(original)

@@ -56,7 +56,9 @@ impl MachineConfig {
     pub(crate) fn agents(&self) -> Vec<AgentEndpoint> {
         self.gateways
             .iter()
-            .filter_map(|gateway| AgentEndpoint::behind_gateway(gateway, CA.into(), CREDENTIAL.into()))
+            .filter_map(|gateway| {
+                AgentEndpoint::behind_gateway(gateway, CA.into(), CREDENTIAL.into())
+            })
             .collect()
     }
 }
@@ -81,13 +83,25 @@ pub(crate) async fn run(
     mut configured: watch::Receiver<bool>,
     ready: ReadinessGate,
 ) -> io::Result<()> {
-    let mut machine =
-        Machine { node, network: own_network()?.into(), listeners: None, rules: String::new(), owner: None };
-    let (failure, mut ready) =
-        (watch::Sender::new(Some("the probe has not passed yet".to_owned())), Some(ready));
+    let mut machine = Machine {
+        node,
+        network: own_network()?.into(),
+        listeners: None,
+        rules: String::new(),
+        owner: None,
+    };
+    let (failure, mut ready) = (
+        watch::Sender::new(Some("the probe has not passed yet".to_owned())),
+        Some(ready),
+    );
     let passes = async {
-        while configured.wait_for(|is_configured| *is_configured).await.is_ok() {
-            let result = block_in_place(|| machine.reconcile()).map_err(|error| chain(&*error).to_string());
+        while configured
+            .wait_for(|is_configured| *is_configured)
+            .await
+            .is_ok()
+        {
+            let result =
+                block_in_place(|| machine.reconcile()).map_err(|error| chain(&*error).to_string());
             ready.take_if(|_| result.is_ok());
             let problem = result.clone().err().or_else(|| failure.borrow().clone());
             machine.node.report(|report| {
@@ -110,17 +124,35 @@ impl Machine {
     /// Returns the UID of the entry. Without one, the rules stay and the listeners close.
     fn reconcile(&mut self) -> Result<String, Box<dyn Error>> {
         let (config, last) = (self.node.config.borrow().clone(), self.listeners.take());
-        let entry = config.pods.values().find_map(|pod| pod.network.machine.as_ref());
+        let entry = config
+            .pods
+            .values()
+            .find_map(|pod| pod.network.machine.as_ref());
         let pod = entry.and_then(|entry| self.node.pods.borrow().get(&entry.uid).cloned());
-        let (entry, pod) = entry.zip(pod).ok_or("the agent does not accept its credential")?;
+        let (entry, pod) = entry
+            .zip(pod)
+            .ok_or("the agent does not accept its credential")?;
         let listeners = match last.filter(|listeners| listeners.serve(&pod)) {
             Some(listeners) => listeners,
             None => Listeners::start(&self.node, pod, &self.network)?,
         };
-        let Listeners { inbound_port, outbound_port, .. } = *self.listeners.insert(listeners);
+        let Listeners {
+            inbound_port,
+            outbound_port,
+            ..
+        } = *self.listeners.insert(listeners);
         let options = &PodOptions {
-            inbound_ports: PortSet { by_default: false, exceptions: entry.ports.clone() },
-            include_outbound_ips: Some(config.routes.keys().map(|address| address.ip().into()).collect()),
+            inbound_ports: PortSet {
+                by_default: false,
+                exceptions: entry.ports.clone(),
+            },
+            include_outbound_ips: Some(
+                config
+                    .routes
+                    .keys()
+                    .map(|address| address.ip().into())
+                    .collect(),
+            ),
             ..PodOptions::default()
         };
         let redirection = &Redirection {
@@ -140,7 +172,11 @@ impl Machine {
         }
         update(Path::new(RULES), &self.rules, 0o600)?;
         // After a CA rotation and a reboot, the CA of the token would no longer verify the agent.
-        if let Some(own) = config.federation.as_ref().and_then(|federation| federation.own_bundle()) {
+        if let Some(own) = config
+            .federation
+            .as_ref()
+            .and_then(|federation| federation.own_bundle())
+        {
             update(Path::new(CA), &bundle_to_pem(own), 0o600)?;
         }
         let names = config
@@ -157,7 +193,10 @@ impl Machine {
             last.wait()?;
         }
         let mut nft = Command::new("nft");
-        nft.arg("--interactive").env("HOME", "/dev/null").stdin(Stdio::piped()).stdout(Stdio::null());
+        nft.arg("--interactive")
+            .env("HOME", "/dev/null")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null());
         if let Some(input) = &mut self.owner.insert(nft.spawn()?).stdin
             && let Err(error) = input.write_all(rules.as_bytes())
         {

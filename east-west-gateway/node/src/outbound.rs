@@ -10,7 +10,9 @@ use agent_data_plane::{ServicePortId, Target, Via};
 use agent_inject::ambient::rules::TO_PEER;
 use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
-use east_west_gateway_data_path::dial::{DialError, FirstData, MtlsTarget, handshake_with_workload};
+use east_west_gateway_data_path::dial::{
+    DialError, FirstData, MtlsTarget, handshake_with_workload,
+};
 use east_west_gateway_data_path::health::{HealthKey, TargetAddress};
 use east_west_gateway_data_path::preamble;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
@@ -36,19 +38,33 @@ const MAX_ATTEMPTS: usize = 8;
 type Connected = (Server, Option<VerifiedPeer>);
 
 pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
-    let Accepted { mut stream, source, destination, permit: _permit } = accepted;
+    let Accepted {
+        mut stream,
+        source,
+        destination,
+        permit: _permit,
+    } = accepted;
     let (mut connection, mut buffered) = (Connection::new(&proxy, source, destination), Vec::new());
-    let route = proxy.node.config.borrow().route(&proxy.pod.name, destination);
+    let route = proxy
+        .node
+        .config
+        .borrow()
+        .route(&proxy.pod.name, destination);
     let connected = match route {
         None => {
-            let server = proxy.connect(destination, TO_PEER, FirstData::Unknown, NO_TIMEOUT).await;
+            let server = proxy
+                .connect(destination, TO_PEER, FirstData::Unknown, NO_TIMEOUT)
+                .await;
             server.map(|server| (plain(server), None)).map_err(Some)
         }
         Some(route) => {
             connection.service.clone_from(&route.service);
             let needs_detection = proxy.node.config.borrow().needs_detection(&route);
-            let is_http =
-                if needs_detection { detect_http(&mut stream, &mut buffered).await } else { Ok(false) };
+            let is_http = if needs_detection {
+                detect_http(&mut stream, &mut buffered).await
+            } else {
+                Ok(false)
+            };
             let Ok(is_http) = is_http else { return };
             let route = match &route.http {
                 Some(http) if is_http || route.port.app != AppProtocol::Undeclared => http,
@@ -56,16 +72,34 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
             };
             let key = route.port.sticky.then(|| ClientKey::of(source.ip()));
             // Boxed, so that an open connection does not keep the memory of its attempts.
-            Box::pin(Dialer { proxy: &proxy, route, is_http, key }.connect(destination.port())).await
+            Box::pin(
+                Dialer {
+                    proxy: &proxy,
+                    route,
+                    is_http,
+                    key,
+                }
+                .connect(destination.port()),
+            )
+            .await
         }
     };
     match connected {
         Ok((mut server, peer)) => {
             connection.peer = peer;
-            connection.relay(&mut Either::Left(PrefixedIo::new(buffered, stream)), &mut server, 0).await;
+            connection
+                .relay(
+                    &mut Either::Left(PrefixedIo::new(buffered, stream)),
+                    &mut server,
+                    0,
+                )
+                .await;
         }
         Err(Some(error)) => connection.fail(RefusalReason::Unreachable, &chain(&error).to_string()),
-        Err(None) => connection.fail(RefusalReason::NoEndpoint, "the service has no ready endpoint"),
+        Err(None) => connection.fail(
+            RefusalReason::NoEndpoint,
+            "the service has no ready endpoint",
+        ),
     }
 }
 
@@ -78,7 +112,10 @@ pub(crate) struct Dialer<'a> {
 
 /// One of the addresses of a target.
 fn at(target: &Target, address: SocketAddr) -> TargetAddress<'_> {
-    TargetAddress { address, ..target.into() }
+    TargetAddress {
+        address,
+        ..target.into()
+    }
 }
 
 impl Dialer<'_> {
@@ -102,10 +139,16 @@ impl Dialer<'_> {
                     .map(|address| (health.status(port.as_ref(), at(target, *address)), *address))
                     .min_by_key(|(health, _)| *health > TargetHealth::RetryDue)
             };
-            let status =
-                |target: &Target| best(target).map_or(TargetHealth::Unresponsive, |(health, _)| health);
-            let target =
-                pick::targets(&route.port, Choice::new(rand::random(), self.key), 1, status).pop()?;
+            let status = |target: &Target| {
+                best(target).map_or(TargetHealth::Unresponsive, |(health, _)| health)
+            };
+            let target = pick::targets(
+                &route.port,
+                Choice::new(rand::random(), self.key),
+                1,
+                status,
+            )
+            .pop()?;
             let (_, address) = best(target)?;
             tried.push((&target.cluster, address));
             (tried.len() <= MAX_ATTEMPTS && health.may_dial(port.as_ref(), at(target, address)))
@@ -113,7 +156,9 @@ impl Dialer<'_> {
         };
         let record = |(target, address), outcome| {
             let failure = match outcome {
-                DialOutcome::Connected => return health.record_success(port.as_ref(), at(target, address)),
+                DialOutcome::Connected => {
+                    return health.record_success(port.as_ref(), at(target, address));
+                }
                 DialOutcome::Slow => Failure::Slow,
                 DialOutcome::Failed(error) => {
                     drop(first_error.set(error));
@@ -124,7 +169,9 @@ impl Dialer<'_> {
             health.record_failure(HealthKey::new(port.as_ref(), at(target, address)), failure);
         };
         let connected = race(next, |(target, address)| self.dial(target, address), record).await;
-        connected.map(|(_, connected)| connected).ok_or_else(|| first_error.into_inner())
+        connected
+            .map(|(_, connected)| connected)
+            .ok_or_else(|| first_error.into_inner())
     }
 
     async fn dial(&self, target: &Target, address: SocketAddr) -> Result<Connected, DialError> {
@@ -142,15 +189,27 @@ impl Dialer<'_> {
                     .map(Either::Left),
             }
         };
-        let Via::Mtls { sni, trust_domain, expect } = &target.via else {
+        let Via::Mtls {
+            sni,
+            trust_domain,
+            expect,
+        } = &target.via
+        else {
             return Ok((Either::Left(connect(FirstData::Unknown).await?), None));
         };
-        let target = MtlsTarget { address, sni, trust_domain, expect };
+        let target = MtlsTarget {
+            address,
+            sni,
+            trust_domain,
+            expect,
+        };
         let handshake = |session: Option<&'static str>| {
             Box::pin(async move {
                 let key = self.key.map(ClientKey::to_alpn);
-                let (further, credentials) =
-                    (Vec::from_iter(key.as_deref().into_iter().chain(session)), self.proxy.credentials());
+                let (further, credentials) = (
+                    Vec::from_iter(key.as_deref().into_iter().chain(session)),
+                    self.proxy.credentials(),
+                );
                 let connect = || connect(FirstData::Ours);
                 let (server, peer) = handshake_with_workload(
                     connect,
@@ -167,8 +226,19 @@ impl Dialer<'_> {
         let single = |(server, peer)| (Either::Left(server), peer);
         let (mut server, peer) = if !is_local {
             // The east-west gateway of another cluster chooses an endpoint for each handshake.
-            single(self.proxy.hedger.run(self.route.port.connect_timeout / 2, || handshake(None)).await?)
-        } else if self.proxy.node.tunnels.as_ref().is_some_and(|tunnels| tunnels.is_distant()) {
+            single(
+                self.proxy
+                    .hedger
+                    .run(self.route.port.connect_timeout / 2, || handshake(None))
+                    .await?,
+            )
+        } else if self
+            .proxy
+            .node
+            .tunnels
+            .as_ref()
+            .is_some_and(|tunnels| tunnels.is_distant())
+        {
             single(handshake(None).await?)
         } else {
             session::connect(self.proxy, target, self.is_http, handshake).await?

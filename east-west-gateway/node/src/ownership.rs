@@ -24,7 +24,10 @@ pub(crate) struct Turn {
 impl Ownership {
     pub(crate) fn open(directory: &Path) -> io::Result<Self> {
         File::create(directory.join("turn"))?;
-        Ok(Self { directory: directory.to_owned(), generation: None })
+        Ok(Self {
+            directory: directory.to_owned(),
+            generation: None,
+        })
     }
 
     /// Blocks while another process has its turn. `None` if a newer process runs.
@@ -33,7 +36,9 @@ impl Ownership {
         exclusive.lock()?;
         let path = |generation: u64| self.directory.join(generation.to_string());
         let names = fs::read_dir(&self.directory)?.flatten();
-        let all: Vec<u64> = names.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+        let all: Vec<u64> = names
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+            .collect();
         let own = match &self.generation {
             Some((own, _)) => *own,
             None => {
@@ -52,8 +57,13 @@ impl Ownership {
                 Err(TryLockError::Error(error)) => return Err(error),
             }
         }
-        ended.iter().try_for_each(|other| fs::remove_file(path(*other)))?;
-        Ok(Some(Turn { is_takeover: ended.iter().any(|other| *other > own), _exclusive: exclusive }))
+        ended
+            .iter()
+            .try_for_each(|other| fs::remove_file(path(*other)))?;
+        Ok(Some(Turn {
+            is_takeover: ended.iter().any(|other| *other > own),
+            _exclusive: exclusive,
+        }))
     }
 }
 

@@ -27,7 +27,9 @@ impl ProbeKey {
     /// A pod can read the secret that arrives at its address. So that secret is of no use for another pod or another address.
     pub(crate) fn secret(&self, pod: &PodConfig) -> ProbeSecret {
         let mut hash = Sha256::new_with_prefix(self.0).chain_update(&pod.network.uid);
-        pod.addresses.iter().for_each(|address| hash.update(format!(" {address}")));
+        pod.addresses
+            .iter()
+            .for_each(|address| hash.update(format!(" {address}")));
         let [a, b, c, d, e, f, ..]: [u8; 32] = hash.finalize().into();
         ProbeSecret(u32::from_be_bytes([a, b, c, d]), u16::from_be_bytes([e, f]))
     }
@@ -48,15 +50,24 @@ mod tests {
         let [node, other_node] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let secret = |node: &tempfile::TempDir, uid: &str, address: u8| {
             let addresses = vec![[10, 0, 0, address].into()];
-            let mut pod =
-                PodConfig { name: String::new(), addresses, network: Default::default(), member: None };
+            let mut pod = PodConfig {
+                name: String::new(),
+                addresses,
+                network: Default::default(),
+                member: None,
+            };
             std::sync::Arc::make_mut(&mut pod.network).uid = uid.to_owned();
             ProbeKey::load(node.path()).unwrap().secret(&pod)
         };
         let first = secret(&node, "a", 1);
         assert_eq!(secret(&node, "a", 1), first);
         assert!(
-            ![secret(&other_node, "a", 1), secret(&node, "b", 1), secret(&node, "a", 2)].contains(&first)
+            ![
+                secret(&other_node, "a", 1),
+                secret(&node, "b", 1),
+                secret(&node, "a", 2)
+            ]
+            .contains(&first)
         );
     }
 }

@@ -83,7 +83,11 @@ impl Reconciler {
 
     /// Returns only after a panic, or when the process stops.
     pub(crate) async fn run(mut self, mut configured: watch::Receiver<bool>) -> io::Result<()> {
-        while configured.wait_for(|is_configured| *is_configured).await.is_ok() {
+        while configured
+            .wait_for(|is_configured| *is_configured)
+            .await
+            .is_ok()
+        {
             self = spawn_blocking(move || {
                 self.pass();
                 self
@@ -108,12 +112,17 @@ impl Reconciler {
             self.ready = None;
         }
         let of_pod = || {
-            results.iter().find_map(|(pod, result)| Some(format!("pod {pod}: {}", result.as_ref().err()?)))
+            results
+                .iter()
+                .find_map(|(pod, result)| Some(format!("pod {pod}: {}", result.as_ref().err()?)))
         };
-        let problem =
-            of_node.or_else(of_pod).or_else(|| pods.values().find_map(|pod| pod.waypoint_problem()));
-        let redirected =
-            self.sandboxes.iter().filter_map(|(uid, sandbox)| Some((uid.clone(), sandbox.is_redirected()?)));
+        let problem = of_node
+            .or_else(of_pod)
+            .or_else(|| pods.values().find_map(|pod| pod.waypoint_problem()));
+        let redirected = self
+            .sandboxes
+            .iter()
+            .filter_map(|(uid, sandbox)| Some((uid.clone(), sandbox.is_redirected()?)));
         self.node.report(|report| {
             if problem.is_some() && problem != report.problem {
                 tracing::error!(error = problem, "cannot serve all pods");
@@ -123,22 +132,36 @@ impl Reconciler {
     }
 
     fn test_kernel(&mut self) -> Result<(), String> {
-        self.tested.take_if(|(at, result)| result.is_err() && at.elapsed() >= RETEST);
-        self.tested.get_or_insert_with(|| (Instant::now(), self_test::run())).1.clone()
+        self.tested
+            .take_if(|(at, result)| result.is_err() && at.elapsed() >= RETEST);
+        self.tested
+            .get_or_insert_with(|| (Instant::now(), self_test::run()))
+            .1
+            .clone()
     }
 
     fn report_self_test(&self, failure: Option<String>) {
         self.node.report(|report| {
             if failure.is_some() && failure != report.self_test_failure {
-                tracing::error!(error = failure, "the self-test of the node failed, retrying");
+                tracing::error!(
+                    error = failure,
+                    "the self-test of the node failed, retrying"
+                );
             }
             report.self_test_failure = failure;
         });
     }
 
     /// Returns the first error of the node, after it has tried all pods.
-    fn write_rules<'a>(&mut self, pods: &'a Pods, results: &mut Vec<PodResult<'a>>) -> Result<(), String> {
-        let turn = self.ownership.turn().map_err(|error| format!("lock_dir: {error}"))?;
+    fn write_rules<'a>(
+        &mut self,
+        pods: &'a Pods,
+        results: &mut Vec<PodResult<'a>>,
+    ) -> Result<(), String> {
+        let turn = self
+            .ownership
+            .turn()
+            .map_err(|error| format!("lock_dir: {error}"))?;
         if turn.as_ref().is_none_or(|turn| turn.is_takeover) {
             self.sandboxes.values_mut().for_each(Sandbox::forget_rules);
             (self.probed, self.plugin_failure) = (None, None);
@@ -149,10 +172,14 @@ impl Reconciler {
         // Without its address, clients would not know that a pod accepts mTLS.
         let needs_rules = |pod: &PodConfig| {
             !pod.addresses.is_empty()
-                && (pod.member.is_some() || pod.network.waits_for_rules || pod.network.is_redirected())
+                && (pod.member.is_some()
+                    || pod.network.waits_for_rules
+                    || pod.network.is_redirected())
         };
         let missing = pods.iter().filter(|(uid, pod)| {
-            self.sandboxes.get(*uid).map_or_else(|| needs_rules(pod), |sandbox| !sandbox.has_process())
+            self.sandboxes
+                .get(*uid)
+                .map_or_else(|| needs_rules(pod), |sandbox| !sandbox.has_process())
         });
         for (uid, network) in netns::find(missing.map(|(uid, _)| uid), self.host.id) {
             match self.sandboxes.get_mut(&uid) {
@@ -165,34 +192,52 @@ impl Reconciler {
         self.plugin_failure = self.hold_after_reboot(pods).err();
         let result = self.mark_probes(pods, &key);
         for (uid, pod) in pods {
-            let Some(sandbox) = self.sandboxes.get_mut(uid) else { continue };
+            let Some(sandbox) = self.sandboxes.get_mut(uid) else {
+                continue;
+            };
             results.push((&pod.name, sandbox.reconcile(&self.node, pod, &key)));
         }
         result
     }
 
     fn hold_after_reboot(&mut self, pods: &Pods) -> Result<(), String> {
-        let Some(plugin) = &mut self.plugin else { return Ok(()) };
+        let Some(plugin) = &mut self.plugin else {
+            return Ok(());
+        };
         let uids = pods
             .iter()
             .filter(|(_, pod)| pod.member.is_some() && !pod.network.waits_for_rules)
             .map(|(uid, _)| uid.as_str());
         plugin.hold(&uids.collect(), &self.host).map_err(|cause| {
-            format!("the CNI plugin cannot hold pods without the init container after a reboot: {cause}")
+            format!(
+                "the CNI plugin cannot hold pods without the init container after a reboot: {cause}"
+            )
         })
     }
 
     fn mark_probes(&mut self, pods: &Pods, key: &ProbeKey) -> Result<(), String> {
-        let members = pods.iter().filter(|(_, pod)| pod.member.is_some() || pod.network.is_redirected());
-        let mut members: Vec<_> = members.filter(|(_, pod)| !pod.network.probe_ports.is_empty()).collect();
+        let members = pods
+            .iter()
+            .filter(|(_, pod)| pod.member.is_some() || pod.network.is_redirected());
+        let mut members: Vec<_> = members
+            .filter(|(_, pod)| !pod.network.probe_ports.is_empty())
+            .collect();
         // The status of a stopped pod can still have the address of a running one, which must replace it in the map.
-        members.sort_by_cached_key(|(uid, _)| self.sandboxes.get(*uid).is_some_and(Sandbox::has_process));
+        members.sort_by_cached_key(|(uid, _)| {
+            self.sandboxes.get(*uid).is_some_and(Sandbox::has_process)
+        });
         let mut probed = BTreeMap::new();
         for (_, pod) in members {
-            probed.extend(pod.addresses.iter().map(|address| (*address, key.secret(pod))));
+            probed.extend(
+                pod.addresses
+                    .iter()
+                    .map(|address| (*address, key.secret(pod))),
+            );
         }
         if self.probed.as_ref() != Some(&probed) {
-            self.host.nft(&rules::mark_probes(&probed)).map_err(|error| format!("node: {error}"))?;
+            self.host
+                .nft(&rules::mark_probes(&probed))
+                .map_err(|error| format!("node: {error}"))?;
             self.probed = Some(probed);
         }
         Ok(())
@@ -201,7 +246,10 @@ impl Reconciler {
 
 /// Whether the proxy is at fault, so that its rollout must stop. The pods of one namespace cannot stop it.
 fn fails_all_namespaces(results: &[PodResult<'_>]) -> bool {
-    let namespaces: BTreeSet<_> = results.iter().map(|(pod, _)| pod.split('/').next()).collect();
+    let namespaces: BTreeSet<_> = results
+        .iter()
+        .map(|(pod, _)| pod.split('/').next())
+        .collect();
     namespaces.len() > 1 && results.iter().all(|(_, result)| result.is_err())
 }
 
@@ -213,7 +261,10 @@ mod tests {
     fn failing_pods_of_one_namespace_do_not_stop_a_rollout() {
         let failed = |pod| (pod, Err(io::Error::other("nft")));
         assert!(!fails_all_namespaces(&[failed("team/a"), failed("team/b")]));
-        assert!(!fails_all_namespaces(&[failed("team/a"), ("shop/a", Ok(()))]));
+        assert!(!fails_all_namespaces(&[
+            failed("team/a"),
+            ("shop/a", Ok(()))
+        ]));
         assert!(fails_all_namespaces(&[failed("team/a"), failed("shop/a")]));
     }
 }

@@ -42,7 +42,10 @@ impl Sandbox {
 
     /// If not, the pod can have a new namespace. Without a pause process, as with CRI-O, it can also be between two containers.
     pub(crate) fn has_process(&self) -> bool {
-        self.found_again.as_ref().unwrap_or(&self.network).is_in_use()
+        self.found_again
+            .as_ref()
+            .unwrap_or(&self.network)
+            .is_in_use()
     }
 
     /// Takes the namespace in which the pod has a process now. The listeners and their connections stay if it is the same.
@@ -56,7 +59,9 @@ impl Sandbox {
 
     /// `None` if this process does not know the rules.
     pub(crate) fn is_redirected(&self) -> Option<bool> {
-        self.written.as_ref().map(|(_, config)| config.member.is_some())
+        self.written
+            .as_ref()
+            .map(|(_, config)| config.member.is_some())
     }
 
     pub(crate) fn forget_rules(&mut self) {
@@ -70,28 +75,59 @@ impl Sandbox {
         key: &ProbeKey,
     ) -> io::Result<()> {
         self.leaving_since.take_if(|_| config.member.is_some());
-        if self.written.as_ref().is_some_and(|(_, written)| written == config) {
+        if self
+            .written
+            .as_ref()
+            .is_some_and(|(_, written)| written == config)
+        {
             return Ok(());
         }
-        let rules = if config.member.is_some() { self.join(node, config, key)? } else { self.leave(config) };
+        let rules = if config.member.is_some() {
+            self.join(node, config, key)?
+        } else {
+            self.leave(config)
+        };
         let Some(rules) = rules else { return Ok(()) };
-        if self.written.as_ref().is_none_or(|(written, _)| *written != rules) {
+        if self
+            .written
+            .as_ref()
+            .is_none_or(|(written, _)| *written != rules)
+        {
             self.network.nft(&rules).map_err(io::Error::other)?;
-            tracing::info!(pod = config.name, redirected = config.member.is_some(), "rules written");
+            tracing::info!(
+                pod = config.name,
+                redirected = config.member.is_some(),
+                "rules written"
+            );
         }
         self.written = Some((rules, Arc::clone(config)));
         Ok(())
     }
 
     /// Starts the listeners, and returns the rules. `None` until the pod has a certificate.
-    fn join(&mut self, node: &Arc<Node>, config: &PodConfig, key: &ProbeKey) -> io::Result<Option<String>> {
+    fn join(
+        &mut self,
+        node: &Arc<Node>,
+        config: &PodConfig,
+        key: &ProbeKey,
+    ) -> io::Result<Option<String>> {
         let pod = node.pods.borrow().get(&config.network.uid).cloned();
-        let Some(pod) = pod.filter(|pod| pod.identity.get().is_some()) else { return Ok(None) };
-        let listeners = match self.listeners.take().filter(|listeners| listeners.serve(&pod)) {
+        let Some(pod) = pod.filter(|pod| pod.identity.get().is_some()) else {
+            return Ok(None);
+        };
+        let listeners = match self
+            .listeners
+            .take()
+            .filter(|listeners| listeners.serve(&pod))
+        {
             Some(listeners) => listeners,
             None => Listeners::start(node, pod, &self.network)?,
         };
-        let Listeners { inbound_port, outbound_port, .. } = *self.listeners.insert(listeners);
+        let Listeners {
+            inbound_port,
+            outbound_port,
+            ..
+        } = *self.listeners.insert(listeners);
         let annotations = &config.network.annotations;
         let options = PodOptions::parse(annotations).unwrap_or_else(|error| {
             tracing::warn!(pod = config.name, %error, "ignoring invalid exclusions");
@@ -111,8 +147,15 @@ impl Sandbox {
     }
 
     fn leave(&mut self, config: &PodConfig) -> Option<String> {
-        let is_redirected = self.is_redirected().unwrap_or_else(|| config.network.is_redirected());
-        (!is_redirected || self.leaving_since.get_or_insert_with(Instant::now).elapsed() >= LEAVE_DELAY)
+        let is_redirected = self
+            .is_redirected()
+            .unwrap_or_else(|| config.network.is_redirected());
+        (!is_redirected
+            || self
+                .leaving_since
+                .get_or_insert_with(Instant::now)
+                .elapsed()
+                >= LEAVE_DELAY)
             .then(rules::release)
     }
 }

@@ -25,7 +25,10 @@ pub(crate) fn run() -> Result<(), String> {
         probe_secret: Some(secret),
         probe_ports: &[1].into(),
     });
-    let probed = [(Ipv4Addr::LOCALHOST.into(), secret), (Ipv6Addr::LOCALHOST.into(), secret)];
+    let probed = [
+        (Ipv4Addr::LOCALHOST.into(), secret),
+        (Ipv6Addr::LOCALHOST.into(), secret),
+    ];
     test(&(of_pod + &rules::mark_probes(&probed.into())))
 }
 
@@ -43,8 +46,14 @@ fn redirect() -> io::Result<()> {
     let client = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     client.set_mark(TO_PEER)?;
     client.connect_timeout(&destination.into(), TIMEOUT)?;
-    if SockRef::from(&listener.accept()?.0).original_dst_v4()?.as_socket() != Some(destination) {
-        return Err(io::Error::other("the original destination of a connection is lost"));
+    if SockRef::from(&listener.accept()?.0)
+        .original_dst_v4()?
+        .as_socket()
+        != Some(destination)
+    {
+        return Err(io::Error::other(
+            "the original destination of a connection is lost",
+        ));
     }
     if !has_rules() {
         return Err(io::Error::other("the init container cannot detect them"));
@@ -62,8 +71,13 @@ pub(crate) mod tests {
     pub(crate) fn privileged() -> Option<MutexGuard<'static, ()>> {
         static TURN: Mutex<()> = Mutex::new(());
         let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-        let Err(reason) = Network::with_rules("") else { return Some(turn) };
-        assert!(std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"), "{reason}");
+        let Err(reason) = Network::with_rules("") else {
+            return Some(turn);
+        };
+        assert!(
+            std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"),
+            "{reason}"
+        );
         eprintln!("skipped: {reason}");
         None
     }
@@ -73,7 +87,10 @@ pub(crate) mod tests {
         let Some(_turn) = privileged() else { return };
         assert_eq!(run(), Ok(()));
         let rejected = test("add rule inet missing chain fib daddr type local return").unwrap_err();
-        assert!(rejected.contains("fib daddr") && rejected.contains("use a node image"), "{rejected}");
+        assert!(
+            rejected.contains("fib daddr") && rejected.contains("use a node image"),
+            "{rejected}"
+        );
         let ignored = test(&rules::release()).unwrap_err();
         assert!(ignored.contains("no effect"), "{ignored}");
     }

@@ -12,7 +12,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use east_west_gateway_data_path::dial::{DialError, MtlsTarget};
-use east_west_gateway_data_path::tunnel::{BatchedIo, TunnelStream, client_options, server_options};
+use east_west_gateway_data_path::tunnel::{
+    BatchedIo, TunnelStream, client_options, server_options,
+};
 use federation_trust::verify::VerifiedPeer;
 use h2::Reason;
 use h2::client::SendRequest;
@@ -69,7 +71,11 @@ impl Sessions {
             (Arc::default(), 0)
         });
         *count += 1;
-        if count.is_multiple_of(MAX_CONNECTIONS) { std::mem::take(slot) } else { Arc::clone(slot) }
+        if count.is_multiple_of(MAX_CONNECTIONS) {
+            std::mem::take(slot)
+        } else {
+            Arc::clone(slot)
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Slots> {
@@ -84,12 +90,23 @@ pub(crate) async fn connect<F: Future<Output = Result<(TlsServer, VerifiedPeer),
     is_http: bool,
     handshake: impl Fn(Option<&'static str>) -> F,
 ) -> Result<(Mtls<TlsServer>, VerifiedPeer), DialError> {
-    let (slot, mut single) = (proxy.sessions.slot((target.address, target.sni.to_owned(), is_http)), None);
+    let (slot, mut single) = (
+        proxy
+            .sessions
+            .slot((target.address, target.sni.to_owned(), is_http)),
+        None,
+    );
     let first = async {
         match handshake(Some(SESSION_ALPN)).await {
-            Ok((server, peer)) if server.get_ref().1.alpn_protocol() == Some(SESSION_ALPN.as_bytes()) => {
+            Ok((server, peer))
+                if server.get_ref().1.alpn_protocol() == Some(SESSION_ALPN.as_bytes()) =>
+            {
                 let window = proxy.budget.window();
-                Some((Box::pin(start(proxy, server, window)).await.ok()?, peer, window))
+                Some((
+                    Box::pin(start(proxy, server, window)).await.ok()?,
+                    peer,
+                    window,
+                ))
             }
             other => {
                 single = Some(other);
@@ -127,14 +144,25 @@ async fn start(
         .await?;
     let session = Box::pin(proxy.ended.clone().run_until_cancelled_owned(session));
     // Its connections report the error.
-    proxy.node.connections.spawn("session", async move { drop(session.await) });
+    proxy
+        .node
+        .connections
+        .spawn("session", async move { drop(session.await) });
     Ok(requests)
 }
 
 async fn open(requests: SendRequest<Bytes>, address: SocketAddr) -> Option<TunnelStream> {
     let request = Request::connect(address.to_string()).body(()).ok()?;
-    let (response, to_server) = requests.ready().await.ok()?.send_request(request, false).ok()?;
-    Some(TunnelStream::new(to_server, response.await.ok()?.into_body()))
+    let (response, to_server) = requests
+        .ready()
+        .await
+        .ok()?
+        .send_request(request, false)
+        .ok()?;
+    Some(TunnelStream::new(
+        to_server,
+        response.await.ok()?.into_body(),
+    ))
 }
 
 /// Passes the connections of a client to `accept`, until the session ends.
@@ -150,7 +178,9 @@ pub(crate) async fn serve(
         .max_frame_size(MAX_FRAME)
         .max_header_list_size(1_024)
         .handshake(BatchedIo::new(client));
-    let mut session = timeout(HANDSHAKE_TIMEOUT, handshake).await?.map_err(io::Error::other)?;
+    let mut session = timeout(HANDSHAKE_TIMEOUT, handshake)
+        .await?
+        .map_err(io::Error::other)?;
     let end = Instant::now() + ACCEPT_TIME;
     let (mut checks, mut was_unused) = (interval_at(end, ACCEPT_TIME), false);
     loop {
@@ -186,7 +216,8 @@ mod tests {
 
     use super::*;
 
-    const ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 80);
+    const ADDRESS: SocketAddr =
+        SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 80);
 
     #[tokio::test(start_paused = true)]
     async fn client_shares_a_session_for_a_limited_time_and_number() {
@@ -197,19 +228,31 @@ mod tests {
         assert!((1..MAX_CONNECTIONS).all(|_| Arc::ptr_eq(&first, &slot(false))));
         let second = slot(false);
         assert!(!Arc::ptr_eq(&first, &second));
-        timeout(REUSE_TIME * 2, std::future::pending::<()>()).await.unwrap_err();
+        timeout(REUSE_TIME * 2, std::future::pending::<()>())
+            .await
+            .unwrap_err();
         assert!(sessions.lock().is_empty());
     }
 
     #[tokio::test(start_paused = true)]
     async fn server_refuses_excess_and_late_connections_and_ends_an_unused_session() {
-        let ((near, far), (streams, mut accepted)) = (tokio::io::duplex(4_096), mpsc::unbounded_channel());
+        let ((near, far), (streams, mut accepted)) =
+            (tokio::io::duplex(4_096), mpsc::unbounded_channel());
         let accept = move |stream, permit| streams.send((stream, permit)).unwrap();
         let server = tokio::spawn(async {
-            serve(far, &Arc::new(Semaphore::new(1)), &Budgets::default().for_pod("a/b"), accept).await
+            serve(
+                far,
+                &Arc::new(Semaphore::new(1)),
+                &Budgets::default().for_pod("a/b"),
+                accept,
+            )
+            .await
         });
-        let (requests, session) =
-            client_options().initial_window_size(budget::LARGE_WINDOW).handshake(near).await.unwrap();
+        let (requests, session) = client_options()
+            .initial_window_size(budget::LARGE_WINDOW)
+            .handshake(near)
+            .await
+            .unwrap();
         tokio::spawn(session);
 
         let mut first = open(requests.clone(), ADDRESS).await.unwrap();
@@ -222,7 +265,14 @@ mod tests {
         first.shutdown().await.unwrap();
         stream.write_all(&vec![7; 1_000_000]).await.unwrap();
         stream.shutdown().await.unwrap();
-        assert!(server.await.unwrap().unwrap_err().to_string().contains("unused"));
+        assert!(
+            server
+                .await
+                .unwrap()
+                .unwrap_err()
+                .to_string()
+                .contains("unused")
+        );
         assert_eq!(
             first.read_to_end(&mut Vec::new()).await.unwrap(),
             1_000_000,
@@ -232,9 +282,13 @@ mod tests {
 
     #[tokio::test]
     async fn server_refuses_connections_whose_windows_exceed_the_budget() {
-        let ((near, far), (streams, mut accepted)) = (tokio::io::duplex(4_096), mpsc::unbounded_channel());
+        let ((near, far), (streams, mut accepted)) =
+            (tokio::io::duplex(4_096), mpsc::unbounded_channel());
         let accept = move |stream, _| streams.send(stream).unwrap();
-        let (permits, budget) = (Arc::new(Semaphore::new(20_000)), Budgets::default().for_pod("a/b"));
+        let (permits, budget) = (
+            Arc::new(Semaphore::new(20_000)),
+            Budgets::default().for_pod("a/b"),
+        );
         tokio::spawn(async move { serve(far, &permits, &budget, accept).await });
         let (requests, session) = client_options().handshake(near).await.unwrap();
         tokio::spawn(session);
@@ -255,8 +309,12 @@ mod tests {
         tokio::spawn(open(requests, ADDRESS));
         let mut server = h2::server::handshake(far).await.unwrap();
         let (request, _) = server.accept().await.unwrap().unwrap();
-        let text =
-            format!("{SESSION_ALPN}\n{} {} {:?}\n", request.method(), request.uri(), request.headers());
+        let text = format!(
+            "{SESSION_ALPN}\n{} {} {:?}\n",
+            request.method(),
+            request.uri(),
+            request.headers()
+        );
         fixtures::assert_unchanged("node-session.txt", text);
     }
 }

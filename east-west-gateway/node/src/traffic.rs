@@ -5,7 +5,9 @@ use std::convert::Infallible;
 use agent_api::gateway::CalledRequest;
 use agent_data_plane::workload_info::WorkloadInfo;
 use east_west_gateway_data_path::traffic::{REPORT_INTERVAL, TrafficRecorder};
-use federation_model::edge::{Edge, Name, Security, TrafficProtocol, WorkloadId, is_reported_by_client};
+use federation_model::edge::{
+    Edge, Name, Security, TrafficProtocol, WorkloadId, is_reported_by_client,
+};
 use federation_model::traffic::TrafficKey;
 
 use crate::agent::Client;
@@ -18,10 +20,18 @@ pub(crate) fn key(
     Access { member, federation }: &Access,
     is_connected: bool,
 ) -> Option<TrafficKey> {
-    let Connection { service, peer, inbound, .. } = connection;
-    let (id, description) =
-        (peer.as_ref().map(|peer| &peer.id), peer.as_ref().and_then(|peer| peer.description.as_deref()));
-    let (workload, mut cluster) = WorkloadInfo::identify(description, id, &federation.trust.cluster_domains);
+    let Connection {
+        service,
+        peer,
+        inbound,
+        ..
+    } = connection;
+    let (id, description) = (
+        peer.as_ref().map(|peer| &peer.id),
+        peer.as_ref().and_then(|peer| peer.description.as_deref()),
+    );
+    let (workload, mut cluster) =
+        WorkloadInfo::identify(description, id, &federation.trust.cluster_domains);
     if inbound.is_none() && is_connected && service.is_some() {
         cluster.get_or_insert_with(|| federation.trust.cluster.clone());
     }
@@ -33,7 +43,9 @@ pub(crate) fn key(
     let other = WorkloadId::new(cluster, &workload.namespace, &workload.name);
     let (source, destination) = match inbound {
         None => (own, other),
-        Some(inbound) if is_reported_by_client(id, description, &inbound.server_name) => return None,
+        Some(inbound) if is_reported_by_client(id, description, &inbound.server_name) => {
+            return None;
+        }
         Some(_) => (other, own),
     };
     let security = if is_connected {
@@ -42,9 +54,22 @@ pub(crate) fn key(
         Security::Unknown
     };
     let host = Name::new(service.as_ref().map_or("", |(_, host)| host));
-    let edge = Edge { source, host, destination, protocol: TrafficProtocol::Tcp, security };
-    let import = if inbound.is_none() { edge.import() } else { None };
-    Some(TrafficKey { import, edge: Some(edge.into()) })
+    let edge = Edge {
+        source,
+        host,
+        destination,
+        protocol: TrafficProtocol::Tcp,
+        security,
+    };
+    let import = if inbound.is_none() {
+        edge.import()
+    } else {
+        None
+    };
+    Some(TrafficKey {
+        import,
+        edge: Some(edge.into()),
+    })
 }
 
 /// Reports periodically. Statistics are lost if the agent does not accept them.

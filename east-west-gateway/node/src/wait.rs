@@ -9,7 +9,10 @@ use agent_inject::ambient::rules::MARKER;
 
 const INTERVAL: Duration = Duration::from_millis(50);
 
-#[allow(clippy::disallowed_methods, reason = "this command has no async runtime")]
+#[allow(
+    clippy::disallowed_methods,
+    reason = "this command has no async runtime"
+)]
 pub(crate) fn run() -> ExitCode {
     eprintln!(
         "waiting for the node proxy; if this lasts, see the pod isthmus-node of this node, by default in kube-system"

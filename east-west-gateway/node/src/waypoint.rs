@@ -29,23 +29,52 @@ pub(crate) async fn connect(
     source_port: u16,
 ) -> Result<Server, String> {
     let (access, started) = (proxy.pod.access.borrow().clone(), Instant::now());
-    let PodWaypoint { name, route, .. } =
-        access.member.waypoint.as_ref().ok_or("the pod has left its waypoint")?;
+    let PodWaypoint { name, route, .. } = access
+        .member
+        .waypoint
+        .as_ref()
+        .ok_or("the pod has left its waypoint")?;
     let mut server = loop {
-        match (Dialer { proxy, route, is_http: true, key: None }).connect(0).await {
+        match (Dialer {
+            proxy,
+            route,
+            is_http: true,
+            key: None,
+        })
+        .connect(0)
+        .await
+        {
             Ok((server, _)) => break server,
-            Err(Some(DialError::Handshake(_))) if started.elapsed() < RETRY_TIME => sleep(RETRY_DELAY).await,
+            Err(Some(DialError::Handshake(_))) if started.elapsed() < RETRY_TIME => {
+                sleep(RETRY_DELAY).await
+            }
             Err(Some(error)) => return Err(format!("waypoint {name}: {}", chain(&error))),
             Err(None) => return Err(format!("the waypoint {name} has no ready pod")),
         }
     };
     let send = async {
-        let workload = access.member.workload.description(&access.federation.trust.cluster);
-        let (peer, host) = (connection.peer.as_ref(), connection.service.as_ref().map(|(_, host)| &**host));
-        server.write_all(&header(&access.member.id, &workload, peer, host, inbound, source_port)?).await?;
+        let workload = access
+            .member
+            .workload
+            .description(&access.federation.trust.cluster);
+        let (peer, host) = (
+            connection.peer.as_ref(),
+            connection.service.as_ref().map(|(_, host)| &**host),
+        );
+        server
+            .write_all(&header(
+                &access.member.id,
+                &workload,
+                peer,
+                host,
+                inbound,
+                source_port,
+            )?)
+            .await?;
         server.flush().await
     };
-    send.await.map_err(|error| format!("waypoint {name}: {error}"))?;
+    send.await
+        .map_err(|error| format!("waypoint {name}: {error}"))?;
     Ok(server)
 }
 
@@ -60,21 +89,43 @@ fn header(
 ) -> io::Result<Vec<u8>> {
     let client = inbound.client.as_ref();
     // After routing, the peer is the waypoint.
-    let description =
-        peer.filter(|peer| Some(&peer.id) == client).and_then(|peer| peer.description.as_deref());
-    let workloads = format!("description={workload}|{pod}|description={}", description.unwrap_or_default());
-    let named = inbound.service.as_ref().and_then(|_| inbound.server_name.rsplit("_.").next());
+    let description = peer
+        .filter(|peer| Some(&peer.id) == client)
+        .and_then(|peer| peer.description.as_deref());
+    let workloads = format!(
+        "description={workload}|{pod}|description={}",
+        description.unwrap_or_default()
+    );
+    let named = inbound
+        .service
+        .as_ref()
+        .and_then(|_| inbound.server_name.rsplit("_.").next());
     let records = [
         (Record::Identity, client.map(ToString::to_string)),
-        (Record::Certificate, client.map(|client| format!("By={pod};URI={client}"))),
-        (Record::ServerName, client.map(|_| inbound.server_name.clone())),
+        (
+            Record::Certificate,
+            client.map(|client| format!("By={pod};URI={client}")),
+        ),
+        (
+            Record::ServerName,
+            client.map(|_| inbound.server_name.clone()),
+        ),
         (Record::Service, named.or(host).map(str::to_ascii_lowercase)),
         (Record::Workloads, Some(workloads)),
     ];
-    let addresses = (SocketAddr::new(inbound.source, source_port), inbound.destination);
+    let addresses = (
+        SocketAddr::new(inbound.source, source_port),
+        inbound.destination,
+    );
     let start = Builder::with_addresses(Version::Two | Command::Proxy, Protocol::Stream, addresses);
-    let mut present = records.into_iter().filter_map(|(record, value)| Some((record as u8, value?)));
-    present.try_fold(start, |header, (record, value)| header.write_tlv(record, value.as_bytes()))?.build()
+    let mut present = records
+        .into_iter()
+        .filter_map(|(record, value)| Some((record as u8, value?)));
+    present
+        .try_fold(start, |header, (record, value)| {
+            header.write_tlv(record, value.as_bytes())
+        })?
+        .build()
 }
 
 #[cfg(test)]
@@ -97,7 +148,14 @@ mod tests {
             hop: Hop::ToWaypoint,
         };
         let pod = parse("spiffe://east.lab/ns/demo/sa/web");
-        let header = header(&pod, "web:demo:::web:latest:east:", None, None, &inbound, 4_711);
+        let header = header(
+            &pod,
+            "web:demo:::web:latest:east:",
+            None,
+            None,
+            &inbound,
+            4_711,
+        );
         fixtures::assert_unchanged("waypoint-proxy-header.bin", header.unwrap());
     }
 }

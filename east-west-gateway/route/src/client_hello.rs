@@ -124,7 +124,14 @@ enum Record {
 
 impl Default for HelloParser {
     fn default() -> Self {
-        Self { record: Record::Header { filled: 0, length: 0 }, message: Vec::new(), wire: 0 }
+        Self {
+            record: Record::Header {
+                filled: 0,
+                length: 0,
+            },
+            message: Vec::new(),
+            wire: 0,
+        }
     }
 }
 
@@ -143,7 +150,10 @@ impl HelloParser {
                     self.message.extend_from_slice(taken);
                     bytes = rest;
                     self.record = match left.saturating_sub(taken.len()) {
-                        0 => Record::Header { filled: 0, length: 0 },
+                        0 => Record::Header {
+                            filled: 0,
+                            length: 0,
+                        },
                         left => Record::Body { left },
                     };
                     self.check_message_header()?;
@@ -169,9 +179,16 @@ impl HelloParser {
             1 if byte != 3 => return Err(HelloError::NotTls),
             _ => {}
         }
-        let length = if filled >= 3 { (length << 8) | u16::from(byte) } else { 0 };
+        let length = if filled >= 3 {
+            (length << 8) | u16::from(byte)
+        } else {
+            0
+        };
         if filled < 4 {
-            return Ok(Record::Header { filled: filled + 1, length });
+            return Ok(Record::Header {
+                filled: filled + 1,
+                length,
+            });
         }
         let left = usize::from(length);
         self.wire = self.wire.saturating_add(5 + left);
@@ -192,11 +209,19 @@ impl HelloParser {
     }
 
     fn check_message_header(&self) -> Result<(), HelloError> {
-        if self.message.first().is_some_and(|kind| *kind != CLIENT_HELLO) {
+        if self
+            .message
+            .first()
+            .is_some_and(|kind| *kind != CLIENT_HELLO)
+        {
             return Err(HelloError::Malformed(Flaw::OtherMessage));
         }
         let promised = self.message.len().saturating_add(self.missing());
-        if promised > MAX_HELLO { Err(HelloError::TooLong) } else { Ok(()) }
+        if promised > MAX_HELLO {
+            Err(HelloError::TooLong)
+        } else {
+            Ok(())
+        }
     }
 
     fn body(&self) -> Result<ClientHello, HelloError> {
@@ -212,11 +237,23 @@ fn parse_body(body: &[u8]) -> Result<ClientHello, HelloError> {
     let cipher_suites = hello.vec16()?;
     let compression = hello.vec8()?;
     let suites = cipher_suites.bytes().len();
-    if session_id.bytes().len() > 32 || suites == 0 || !suites.is_multiple_of(2) || compression.is_empty() {
+    if session_id.bytes().len() > 32
+        || suites == 0
+        || !suites.is_multiple_of(2)
+        || compression.is_empty()
+    {
         return Err(HelloError::Malformed(Flaw::Length));
     }
-    let legacy = if legacy_version >= 0x0303 { TlsVersion::Tls12 } else { TlsVersion::Unsupported };
-    let mut found = ClientHello { server_name: None, alpn: Vec::new(), tls_version: legacy };
+    let legacy = if legacy_version >= 0x0303 {
+        TlsVersion::Tls12
+    } else {
+        TlsVersion::Unsupported
+    };
+    let mut found = ClientHello {
+        server_name: None,
+        alpn: Vec::new(),
+        tls_version: legacy,
+    };
     if hello.is_empty() {
         return Ok(found); // Extensions are optional up to TLS 1.2.
     }
@@ -245,10 +282,16 @@ fn server_name(mut data: Cursor<'_>) -> Result<Box<str>, HelloError> {
     let mut list = data.vec16()?;
     let kind = list.u8()?;
     let name = list.vec16()?.bytes();
-    let text = std::str::from_utf8(name).ok().filter(|name| name.is_ascii());
+    let text = std::str::from_utf8(name)
+        .ok()
+        .filter(|name| name.is_ascii());
     match text {
         Some(text) if (1..=MAX_SERVER_NAME).contains(&name.len()) => {
-            if kind == 0 && list.is_empty() && data.is_empty() { Some(text) } else { None }
+            if kind == 0 && list.is_empty() && data.is_empty() {
+                Some(text)
+            } else {
+                None
+            }
         }
         _ => None,
     }

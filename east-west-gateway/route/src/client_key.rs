@@ -60,8 +60,10 @@ impl ClientKey {
         limit: usize,
         target: impl Fn(&T) -> (SocketAddr, u32),
     ) -> Vec<T> {
-        let mut all: Vec<(f64, T)> =
-            all.into_iter().map(|item| (self.distance(target(&item)), item)).collect();
+        let mut all: Vec<(f64, T)> = all
+            .into_iter()
+            .map(|item| (self.distance(target(&item)), item))
+            .collect();
         all.sort_by(|(a, _), (b, _)| a.total_cmp(b));
         all.into_iter().map(|(_, item)| item).take(limit).collect()
     }
@@ -81,7 +83,8 @@ fn number(ip: IpAddr) -> u64 {
         IpAddr::V4(v4) => v4.to_ipv6_mapped(),
         IpAddr::V6(v6) => v6,
     };
-    let [high, low] = [0, 64].map(|shift| u64::try_from((ip.to_bits() << shift) >> 64).unwrap_or(0));
+    let [high, low] =
+        [0, 64].map(|shift| u64::try_from((ip.to_bits() << shift) >> 64).unwrap_or(0));
     mix(mix(high) ^ low)
 }
 
@@ -102,10 +105,16 @@ mod tests {
 
     #[test]
     fn weight_change_moves_few_clients() {
-        let (before, after) = ([(1, 700), (2, 200), (3, 100)], [(1, 500), (2, 400), (3, 100)]);
+        let (before, after) = (
+            [(1, 700), (2, 200), (3, 100)],
+            [(1, 500), (2, 400), (3, 100)],
+        );
         let (mut firsts, mut moved) = (BTreeMap::new(), 0);
         for number in 0..10_000 {
-            let (was, is) = (first(client(number), &before), first(client(number), &after));
+            let (was, is) = (
+                first(client(number), &before),
+                first(client(number), &after),
+            );
             *firsts.entry(was).or_insert(0_u32) += 1;
             moved += u32::from(was != is);
             assert!(was == is || (was != 2 && is != 1), "{was} to {is}");
@@ -113,7 +122,10 @@ mod tests {
             assert!(without == was || was == 3, "{was} to {without}");
         }
         for (target, expected) in [(1, 7_000), (2, 2_000), (3, 1_000)] {
-            assert!(firsts[&target].abs_diff(expected) < 200, "{target}: {firsts:?}");
+            assert!(
+                firsts[&target].abs_diff(expected) < 200,
+                "{target}: {firsts:?}"
+            );
         }
         // At least 2,000 clients must move.
         assert!((1_800..2_600).contains(&moved), "{moved}");
@@ -121,10 +133,14 @@ mod tests {
 
     #[test]
     fn key_depends_on_the_ip_address_and_survives_encoding() {
-        let [v4, mapped] = ["192.0.2.1", "::ffff:192.0.2.1"].map(|ip| ClientKey::of(ip.parse().unwrap()));
+        let [v4, mapped] =
+            ["192.0.2.1", "::ffff:192.0.2.1"].map(|ip| ClientKey::of(ip.parse().unwrap()));
         assert_eq!(v4, mapped);
         assert_ne!(v4, ClientKey::of("2001:db8::1".parse().unwrap()));
-        assert_eq!(ClientKey::from_bytes(ClientKey::to_bytes(Some(v4))), Some(v4));
+        assert_eq!(
+            ClientKey::from_bytes(ClientKey::to_bytes(Some(v4))),
+            Some(v4)
+        );
         assert_eq!(ClientKey::from_bytes(ClientKey::to_bytes(None)), None);
         assert_eq!(ClientKey::from_alpn(v4.to_alpn().as_bytes()), Some(v4));
     }

@@ -50,10 +50,16 @@ mod tests {
         let cases: [(&[u8], ClientProtocol); 12] = [
             (b"", ClientProtocol::NeedMore),
             (b"GET /path HTT", ClientProtocol::NeedMore),
-            (b"GET /path HTTP/1.1\r\nhost: echo\r\n\r\n", ClientProtocol::Http1),
+            (
+                b"GET /path HTTP/1.1\r\nhost: echo\r\n\r\n",
+                ClientProtocol::Http1,
+            ),
             (b"PUT / HTTP/1.0\r\n", ClientProtocol::Http1),
             (b"PRI * HTTP/2.0\r\n\r\nSM", ClientProtocol::NeedMore),
-            (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04", ClientProtocol::Http2),
+            (
+                b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04",
+                ClientProtocol::Http2,
+            ),
             (b"PRI * HTTP/2.0\r\n\r\nno", ClientProtocol::Other),
             (b"GET /path\r\n", ClientProtocol::Other),
             (b"HELO example.com\r\n", ClientProtocol::Other),
@@ -62,7 +68,12 @@ mod tests {
             (long.get(1..).unwrap_or_default(), ClientProtocol::NeedMore),
         ];
         for (received, expected) in cases {
-            assert_eq!(ClientProtocol::detect(received), expected, "{}", String::from_utf8_lossy(received));
+            assert_eq!(
+                ClientProtocol::detect(received),
+                expected,
+                "{}",
+                String::from_utf8_lossy(received)
+            );
         }
     }
 }

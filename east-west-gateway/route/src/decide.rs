@@ -30,8 +30,14 @@ pub const PROXIED_ALPN: &str = "isthmus-proxied";
 
 /// ALPN protocols accepted from mesh clients: ours and those of Istio's gateways (`allIstioMtlsALPNs`), by
 /// preference.
-pub const MESH_ALPN: [&str; 6] =
-    [PREAMBLE_ALPN, "istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1", "istio-h2"];
+pub const MESH_ALPN: [&str; 6] = [
+    PREAMBLE_ALPN,
+    "istio",
+    "istio-peer-exchange",
+    "istio-http/1.0",
+    "istio-http/1.1",
+    "istio-h2",
+];
 
 /// The server name for health checks between gateways. No service has it.
 pub const PROBE_NAME: &str = "probe.isthmus.internal";
@@ -83,7 +89,11 @@ fn requested_name(hello: &ClientHello) -> Result<&str, RefusalReason> {
         return Err(RefusalReason::OldVersion);
     }
     let name = hello.server_name.as_deref().ok_or(RefusalReason::NoSni)?;
-    if offers_mesh_alpn(hello) { Ok(name) } else { Err(RefusalReason::WrongAlpn) }
+    if offers_mesh_alpn(hello) {
+        Ok(name)
+    } else {
+        Err(RefusalReason::WrongAlpn)
+    }
 }
 
 fn decide_service(
@@ -93,7 +103,10 @@ fn decide_service(
     random: u64,
 ) -> Result<Decision, RefusalReason> {
     let (target, subset) = sni::parse(name)?;
-    let route = config.ingress.get(&target).ok_or(RefusalReason::UnknownName)?;
+    let route = config
+        .ingress
+        .get(&target)
+        .ok_or(RefusalReason::UnknownName)?;
     let is_exported = route.scope.includes_others(&config.trust.cluster);
     if route.end_to_end && !is_exported {
         return Err(RefusalReason::NotExportedToCaller);
@@ -102,14 +115,22 @@ fn decide_service(
     // A gateway that offers a session may not know the identities of sidecars yet.
     let may_relay = route.end_to_end || (is_exported && !offers_session(hello));
     let client = if route.sticky {
-        hello.alpn.iter().find_map(|protocol| ClientKey::from_alpn(protocol))
+        hello
+            .alpn
+            .iter()
+            .find_map(|protocol| ClientKey::from_alpn(protocol))
     } else {
         None
     };
-    Ok(match may_relay.then(|| candidates.for_relay(Choice::new(random, client), MAX_ATTEMPTS)).flatten() {
-        Some(endpoints) => Decision::Relay { target, endpoints },
-        None => Decision::Terminate { target, subset },
-    })
+    Ok(
+        match may_relay
+            .then(|| candidates.for_relay(Choice::new(random, client), MAX_ATTEMPTS))
+            .flatten()
+        {
+            Some(endpoints) => Decision::Relay { target, endpoints },
+            None => Decision::Terminate { target, subset },
+        },
+    )
 }
 
 /// Whether the client offers [`PROXIED_ALPN`].
@@ -128,7 +149,10 @@ pub fn offers_session(hello: &ClientHello) -> bool {
 }
 
 fn offers(hello: &ClientHello, protocol: &str) -> bool {
-    hello.alpn.iter().any(|offered| **offered == *protocol.as_bytes())
+    hello
+        .alpn
+        .iter()
+        .any(|offered| **offered == *protocol.as_bytes())
 }
 
 /// Authorizes a client by its cluster, which follows from the trust domain of its verified certificate. All errors
@@ -158,7 +182,10 @@ fn authorize_route<'a>(
     let cluster = authorize_session(config, caller)?;
     let route = route.ok_or(RefusalReason::UnknownName)?;
     match route.authorize(&config.trust, caller) {
-        Ok(()) => Ok(AuthorizedRoute { cluster, service: route }),
+        Ok(()) => Ok(AuthorizedRoute {
+            cluster,
+            service: route,
+        }),
         Err(Denial::NotExported(_)) => Err(RefusalReason::NotExportedToCaller),
         Err(_) => Err(RefusalReason::PolicyDenied),
     }
@@ -170,8 +197,11 @@ pub fn authorize_session<'a>(
     config: &'a GatewayConfig,
     caller: &SpiffeId,
 ) -> Result<&'a ClusterId, RefusalReason> {
-    let cluster =
-        config.trust.cluster_domains.get(caller.trust_domain()).ok_or(RefusalReason::UnknownCallerDomain)?;
+    let cluster = config
+        .trust
+        .cluster_domains
+        .get(caller.trust_domain())
+        .ok_or(RefusalReason::UnknownCallerDomain)?;
     if caller.namespace().is_none() && !caller.is_gateway() {
         return Err(RefusalReason::NotAWorkload);
     }
@@ -180,10 +210,18 @@ pub fn authorize_session<'a>(
 
 /// Authorizes a health check. Only gateways of the clusterset may send them. All errors are hidden reasons.
 pub fn authorize_probe(config: &GatewayConfig, caller: &SpiffeId) -> Result<(), RefusalReason> {
-    if !config.trust.cluster_domains.contains_key(caller.trust_domain()) {
+    if !config
+        .trust
+        .cluster_domains
+        .contains_key(caller.trust_domain())
+    {
         return Err(RefusalReason::UnknownCallerDomain);
     }
-    if caller.is_gateway() { Ok(()) } else { Err(RefusalReason::UnknownName) }
+    if caller.is_gateway() {
+        Ok(())
+    } else {
+        Err(RefusalReason::UnknownName)
+    }
 }
 
 /// Whether a forwarded connection to `target` is still allowed by a new configuration. It stays open if the gateway begins to

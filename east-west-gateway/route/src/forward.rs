@@ -37,7 +37,10 @@ pub fn destination<'a>(
     hello: &ClientHello,
     arrival: Arrival,
 ) -> Result<Destination<'a>, RefusalReason> {
-    let tag = hello.server_name.as_deref().and_then(ClusterTag::in_server_name);
+    let tag = hello
+        .server_name
+        .as_deref()
+        .and_then(ClusterTag::in_server_name);
     let Some(tag) = tag.filter(|tag| *tag != ClusterTag::of(&config.trust.cluster)) else {
         // The internal listener would bypass the load balancer's PROXY header and source ranges.
         return if arrival == Arrival::Internal {
@@ -47,8 +50,16 @@ pub fn destination<'a>(
         };
     };
     match (arrival, config.paths.reverse_from.get(&tag)) {
-        (Arrival::Public, Some(ReverseCluster { cluster, is_relayed: true }))
-        | (Arrival::Internal, Some(ReverseCluster { cluster, .. })) => Ok(Destination::Reverse(cluster)),
+        (
+            Arrival::Public,
+            Some(ReverseCluster {
+                cluster,
+                is_relayed: true,
+            }),
+        )
+        | (Arrival::Internal, Some(ReverseCluster { cluster, .. })) => {
+            Ok(Destination::Reverse(cluster))
+        }
         (Arrival::Internal, None) if config.paths.uses_http_proxy => Ok(Destination::Outbound(tag)),
         _ => Err(RefusalReason::WrongCluster),
     }
@@ -82,8 +93,9 @@ mod tests {
         config.paths.reverse_from = [("west", true), ("shop", false)]
             .map(|(id, is_relayed)| ReverseCluster::entry(parse(id), is_relayed))
             .into();
-        config.trust.cluster_domains =
-            ["east", "west"].map(|id| (parse(&format!("{id}.lab")), parse(id))).into();
+        config.trust.cluster_domains = ["east", "west"]
+            .map(|id| (parse(&format!("{id}.lab")), parse(id)))
+            .into();
         config
     }
 
@@ -129,7 +141,9 @@ mod tests {
             ("spiffe://other.lab/isthmus/gateway", None),
         ] {
             assert_eq!(
-                authorize_reverse_session(&config, &parse(id)).ok().map(ClusterId::as_str),
+                authorize_reverse_session(&config, &parse(id))
+                    .ok()
+                    .map(ClusterId::as_str),
                 expected,
                 "{id}"
             );

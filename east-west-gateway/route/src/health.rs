@@ -71,7 +71,10 @@ impl FailedTarget {
     /// Ejects a target at its first failure.
     pub fn new(failure: Failure, now: Duration) -> Self {
         Self {
-            state: State::Ejected { failure, next: now + PAUSE },
+            state: State::Ejected {
+                failure,
+                next: now + PAUSE,
+            },
             ejections: u32::from(failure != Failure::Slow),
             ejected_at: now,
             failures: 1,
@@ -88,11 +91,18 @@ impl FailedTarget {
             }
             (self.ejected_at, self.failures) = (now, 0);
         }
-        let earlier = self.failure().map(|(earlier, _)| earlier).filter(|earlier| *earlier != Failure::Slow);
+        let earlier = self
+            .failure()
+            .map(|(earlier, _)| earlier)
+            .filter(|earlier| *earlier != Failure::Slow);
         if earlier.is_none() && failure != Failure::Slow {
             self.ejections = self.ejections.saturating_add(1);
         }
-        let failure = if failure == Failure::Slow { earlier.unwrap_or(failure) } else { failure };
+        let failure = if failure == Failure::Slow {
+            earlier.unwrap_or(failure)
+        } else {
+            failure
+        };
         self.failures = self.failures.saturating_add(1);
         self.failing_since.get_or_insert(now);
         let next = now + doubled(PAUSE, self.failures - 1, LONGEST_PAUSE);
@@ -107,7 +117,10 @@ impl FailedTarget {
             self.state = if now >= earliest || failure == Failure::Slow {
                 State::Healthy(now)
             } else {
-                State::Ejected { failure, next: earliest }
+                State::Ejected {
+                    failure,
+                    next: earliest,
+                }
             };
         }
     }
@@ -124,8 +137,12 @@ impl FailedTarget {
         match self.state {
             State::Healthy(_) => TargetHealth::Healthy,
             State::Ejected { next, .. } if now >= next => TargetHealth::RetryDue,
-            State::Ejected { failure: Failure::NoResponse, .. }
-                if self.failing_since.is_some_and(|since| now >= since + UNRESPONSIVE_AFTER) =>
+            State::Ejected {
+                failure: Failure::NoResponse,
+                ..
+            } if self
+                .failing_since
+                .is_some_and(|since| now >= since + UNRESPONSIVE_AFTER) =>
             {
                 TargetHealth::Unresponsive
             }
@@ -155,7 +172,9 @@ impl FailedTarget {
 }
 
 fn doubled(first: Duration, times: u32, most: Duration) -> Duration {
-    first.saturating_mul(1_u32.checked_shl(times).unwrap_or(u32::MAX)).min(most)
+    first
+        .saturating_mul(1_u32.checked_shl(times).unwrap_or(u32::MAX))
+        .min(most)
 }
 
 #[cfg(test)]

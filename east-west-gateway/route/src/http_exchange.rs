@@ -33,7 +33,10 @@ impl HttpExchange {
     /// Follows the next bytes from the client.
     pub fn observe_request(&mut self, bytes: &[u8]) {
         if self.is_idle() {
-            self.0 = State::Active { request: Message::default(), response: Message::default() };
+            self.0 = State::Active {
+                request: Message::default(),
+                response: Message::default(),
+            };
         }
         self.advance(|request, _| request.feed(bytes, Kind::Request));
     }

@@ -67,12 +67,17 @@ fn choose<'a>(mut left: Vec<&'a Target>, choice: &mut Choice, limit: usize) -> V
     let random = match choice {
         Choice::Random(random) => random,
         Choice::Client(client) => {
-            return client.order(left, limit, |target| (hashed_address(target), target.weight));
+            return client.order(left, limit, |target| {
+                (hashed_address(target), target.weight)
+            });
         }
     };
     let mut chosen = Vec::new();
     while chosen.len() < limit && !left.is_empty() {
-        let total: u64 = left.iter().map(|target| u64::from(target.weight.max(1))).sum();
+        let total: u64 = left
+            .iter()
+            .map(|target| u64::from(target.weight.max(1)))
+            .sum();
         let mut ticket = random.below(total);
         let position = left.iter().position(|target| {
             let weight = u64::from(target.weight.max(1));
@@ -104,7 +109,11 @@ pub fn endpoints(all: &BTreeSet<SocketAddr>, choice: Choice, limit: usize) -> Ve
     let mut positions: Vec<usize> = Vec::with_capacity(wanted);
     for upper in all.len().saturating_sub(wanted)..all.len() {
         let position = usize::try_from(random.below(upper as u64 + 1)).unwrap_or(upper);
-        positions.push(if positions.contains(&position) { upper } else { position });
+        positions.push(if positions.contains(&position) {
+            upper
+        } else {
+            position
+        });
     }
     // The sample is unbiased but its order is not, so shuffle it.
     for last in (1..positions.len()).rev() {

@@ -37,7 +37,13 @@ impl RecordPosition {
             let (next, step) = match *self {
                 Self::End => break,
                 Self::Boundary if byte == END_MARK => (Self::End, 0),
-                Self::Boundary => (Self::Header { missing: 4, length: 0 }, 1),
+                Self::Boundary => (
+                    Self::Header {
+                        missing: 4,
+                        length: 0,
+                    },
+                    1,
+                ),
                 Self::Header { missing, length } => {
                     let length = length << 8 | u16::from(byte);
                     match missing.saturating_sub(1) {
@@ -46,8 +52,9 @@ impl RecordPosition {
                     }
                 }
                 Self::Body(missing) => {
-                    let step =
-                        u16::try_from(data.len().saturating_sub(offset)).unwrap_or(u16::MAX).min(missing);
+                    let step = u16::try_from(data.len().saturating_sub(offset))
+                        .unwrap_or(u16::MAX)
+                        .min(missing);
                     (Self::in_body(missing.saturating_sub(step)), step)
                 }
             };
@@ -58,7 +65,11 @@ impl RecordPosition {
     }
 
     fn in_body(missing: u16) -> Self {
-        if missing == 0 { Self::Boundary } else { Self::Body(missing) }
+        if missing == 0 {
+            Self::Boundary
+        } else {
+            Self::Body(missing)
+        }
     }
 }
 
@@ -68,14 +79,27 @@ mod tests {
 
     #[test]
     fn only_a_zero_between_records_is_the_end() {
-        let records = [&[22, 3, 1, 1, 2][..], &[0; 258], &[23, 3, 3, 0, 0], &[23, 3, 3, 0, 1, 0]].concat();
+        let records = [
+            &[22, 3, 1, 1, 2][..],
+            &[0; 258],
+            &[23, 3, 3, 0, 0],
+            &[23, 3, 3, 0, 1, 0],
+        ]
+        .concat();
         let sent = [&records[..], &[END_MARK, 23]].concat();
         for size in 1..=sent.len() {
             let mut position = RecordPosition::default();
             let before_mark: usize = sent.chunks(size).map(|chunk| position.advance(chunk)).sum();
-            assert_eq!((before_mark, position), (records.len(), RecordPosition::End), "{size}");
+            assert_eq!(
+                (before_mark, position),
+                (records.len(), RecordPosition::End),
+                "{size}"
+            );
         }
         assert_eq!(RecordPosition::after(&records), RecordPosition::Boundary);
-        assert_eq!(RecordPosition::after(&records[..10]), RecordPosition::Body(253));
+        assert_eq!(
+            RecordPosition::after(&records[..10]),
+            RecordPosition::Body(253)
+        );
     }
 }

@@ -27,12 +27,24 @@ impl<'a> Candidates<'a> {
         let selector = EndpointSelector::parse(subset);
         let endpoints = match &selector {
             Some(selector) => {
-                let matching = route.traits.iter().filter(|(_, traits)| selector.matches(traits));
+                let matching = route
+                    .traits
+                    .iter()
+                    .filter(|(_, traits)| selector.matches(traits));
                 matching.map(|(address, _)| *address).collect()
             }
-            None => route.endpoints_of(subset).ok_or(RefusalReason::UnknownSubset)?.iter().copied().collect(),
+            None => route
+                .endpoints_of(subset)
+                .ok_or(RefusalReason::UnknownSubset)?
+                .iter()
+                .copied()
+                .collect(),
         };
-        Ok(Self { route, endpoints, selector })
+        Ok(Self {
+            route,
+            endpoints,
+            selector,
+        })
     }
 
     /// The endpoints to forward TLS to, in the order to try them. `None` if the gateway terminates mTLS for this connection: the first
@@ -44,10 +56,15 @@ impl<'a> Candidates<'a> {
         let is_verifiable = |address: &SocketAddr| {
             let identity = self.traits(address).map(|traits| traits.identity);
             !self.route.is_end_to_end(address)
-                || self.selector.as_ref().is_none_or(|it| Some(it.identity) == identity)
+                || self
+                    .selector
+                    .as_ref()
+                    .is_none_or(|it| Some(it.identity) == identity)
         };
         let mut order = self.order(is_verifiable, choice, limit);
-        let is_relayed = order.first().is_some_and(|first| self.route.is_end_to_end(first));
+        let is_relayed = order
+            .first()
+            .is_some_and(|first| self.route.is_end_to_end(first));
         order.retain(|address| self.route.is_end_to_end(address));
         is_relayed.then_some(order)
     }
@@ -55,8 +72,15 @@ impl<'a> Candidates<'a> {
     /// The endpoints for a connection whose mTLS the gateway has terminated. Those with a sidecar are used only if there are no
     /// others, because they may require mTLS.
     pub fn for_plaintext(&self, choice: Choice, limit: usize) -> Vec<SocketAddr> {
-        let has_others = self.endpoints.iter().any(|address| !self.route.is_end_to_end(address));
-        self.order(|address| !(has_others && self.route.is_end_to_end(address)), choice, limit)
+        let has_others = self
+            .endpoints
+            .iter()
+            .any(|address| !self.route.is_end_to_end(address));
+        self.order(
+            |address| !(has_others && self.route.is_end_to_end(address)),
+            choice,
+            limit,
+        )
     }
 
     /// The selected endpoint comes first. Its substitutes have the same order in all gateways, so that session affinity lasts.
@@ -67,9 +91,13 @@ impl<'a> Candidates<'a> {
         limit: usize,
     ) -> Vec<SocketAddr> {
         let usable = self.endpoints.iter().copied().filter(is_usable);
-        let Some(selector) = &self.selector else { return pick::endpoints(&usable.collect(), choice, limit) };
-        let (mut order, others): (Vec<_>, Vec<_>) =
-            usable.partition(|address| self.traits(address).is_some_and(|traits| traits.id == selector.id));
+        let Some(selector) = &self.selector else {
+            return pick::endpoints(&usable.collect(), choice, limit);
+        };
+        let (mut order, others): (Vec<_>, Vec<_>) = usable.partition(|address| {
+            self.traits(address)
+                .is_some_and(|traits| traits.id == selector.id)
+        });
         let substitutes = Choice::Client(ClientKey::of_endpoint(selector.id));
         order.extend(pick::endpoints(
             &BTreeSet::from_iter(others),

@@ -38,10 +38,18 @@ fn split(name: &str) -> Option<(ServicePortId, &str)> {
 }
 
 fn service_port(host: &str, port: &str) -> Option<ServicePortId> {
-    let owner = SUFFIXES.iter().find_map(|suffix| host.strip_suffix(suffix))?;
+    let owner = SUFFIXES
+        .iter()
+        .find_map(|suffix| host.strip_suffix(suffix))?;
     let (service, namespace) = owner.split_once('.')?;
-    let service = ServiceId { namespace: namespace.parse().ok()?, name: service.parse().ok()? };
-    Some(ServicePortId { service, port: port_number(port)? })
+    let service = ServiceId {
+        namespace: namespace.parse().ok()?,
+        name: service.parse().ok()?,
+    };
+    Some(ServicePortId {
+        service,
+        port: port_number(port)?,
+    })
 }
 
 /// A decimal number without sign and leading zeros, so that each port has one representation.
@@ -58,35 +66,101 @@ mod tests {
     fn gateway_server_names_are_parsed() {
         let subset = |name: &str, subset: &str| {
             let port = NonZeroU16::new(8080).unwrap();
-            (ServicePortId { service: name.parse().unwrap(), port }, subset.to_owned())
+            (
+                ServicePortId {
+                    service: name.parse().unwrap(),
+                    port,
+                },
+                subset.to_owned(),
+            )
         };
         let service = |name: &str| subset(name, "");
-        let long = format!("outbound_.80_._.{}.demo.svc.clusterset.local", "a".repeat(300));
+        let long = format!(
+            "outbound_.80_._.{}.demo.svc.clusterset.local",
+            "a".repeat(300)
+        );
         type Parsed = Result<(ServicePortId, String), RefusalReason>;
         let cases: [(&str, Parsed); 23] = [
             (
                 "outbound_.8080_.c_0123456789ab.v2_.echo.demo.svc.clusterset.local",
                 Ok(subset("demo/echo", "v2")),
             ),
-            ("outbound_.8080_._.echo.demo.svc.clusterset.local", Ok(service("demo/echo"))),
-            ("outbound_.8080_._.echo.demo.svc.cluster.local", Ok(service("demo/echo"))),
-            ("OUTBOUND_.8080_._.Echo.Demo.svc.ClusterSet.local", Ok(service("demo/echo"))),
-            ("outbound_.8080_.V2_.echo.demo.svc.clusterset.local", Ok(subset("demo/echo", "v2"))),
-            ("outbound_.0_._.echo.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("outbound_.08080_._.echo.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("outbound_.+8080_._.echo.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("outbound_.65536_._.echo.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("outbound_._._.echo.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("outbound_.http_._.echo.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("outbound_.8080_._.echo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("outbound_.8080_._.a.echo.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("outbound_.8080_._.echo.demo.svc.clusterset.local.", Err(RefusalReason::InvalidName)),
-            ("outbound_.8080_._.echo.demo.svc.example.com", Err(RefusalReason::InvalidName)),
-            ("outbound_.8080_._..svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("outbound_.8080_._.-x.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("inbound_.8080_._.echo.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("outbound|8080||echo.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
-            ("echo.demo.svc.clusterset.local", Err(RefusalReason::InvalidName)),
+            (
+                "outbound_.8080_._.echo.demo.svc.clusterset.local",
+                Ok(service("demo/echo")),
+            ),
+            (
+                "outbound_.8080_._.echo.demo.svc.cluster.local",
+                Ok(service("demo/echo")),
+            ),
+            (
+                "OUTBOUND_.8080_._.Echo.Demo.svc.ClusterSet.local",
+                Ok(service("demo/echo")),
+            ),
+            (
+                "outbound_.8080_.V2_.echo.demo.svc.clusterset.local",
+                Ok(subset("demo/echo", "v2")),
+            ),
+            (
+                "outbound_.0_._.echo.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_.08080_._.echo.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_.+8080_._.echo.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_.65536_._.echo.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_._._.echo.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_.http_._.echo.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_.8080_._.echo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_.8080_._.a.echo.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_.8080_._.echo.demo.svc.clusterset.local.",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_.8080_._.echo.demo.svc.example.com",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_.8080_._..svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound_.8080_._.-x.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "inbound_.8080_._.echo.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "outbound|8080||echo.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
+            (
+                "echo.demo.svc.clusterset.local",
+                Err(RefusalReason::InvalidName),
+            ),
             ("outbound_.8080_.", Err(RefusalReason::InvalidName)),
             ("", Err(RefusalReason::InvalidName)),
             (&long, Err(RefusalReason::InvalidName)),
@@ -98,8 +172,14 @@ mod tests {
 
     #[test]
     fn server_name_of_the_model_is_parsed() {
-        let target = ServicePortId { service: "a-b/c-d".parse().unwrap(), port: NonZeroU16::MAX };
-        assert_eq!(parse(&target.subset_sni("v2")), Ok((target.clone(), "v2".to_owned())));
+        let target = ServicePortId {
+            service: "a-b/c-d".parse().unwrap(),
+            port: NonZeroU16::MAX,
+        };
+        assert_eq!(
+            parse(&target.subset_sni("v2")),
+            Ok((target.clone(), "v2".to_owned()))
+        );
         assert_eq!(parse(&target.sni()), Ok((target, String::new())));
     }
 }

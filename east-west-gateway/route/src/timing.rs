@@ -42,7 +42,10 @@ impl RecentExtreme {
     /// The value of the current period. A new period begins with `sample`.
     fn current(&mut self, sample: Duration, now: Duration, period: Duration) -> &mut Duration {
         if now >= self.period_end {
-            *self = Self { values: [None, self.values[0]], period_end: now + period };
+            *self = Self {
+                values: [None, self.values[0]],
+                period_end: now + period,
+            };
         }
         self.values[0].get_or_insert(sample)
     }
@@ -60,10 +63,25 @@ impl RoundTrips {
 
     /// The timeouts that follow from them.
     pub fn timing(&self) -> Timing {
-        let round_trip = self.fastest.values.into_iter().flatten().min().unwrap_or(ASSUMED);
-        let slowest = self.slowest.values.into_iter().flatten().max().unwrap_or(round_trip);
+        let round_trip = self
+            .fastest
+            .values
+            .into_iter()
+            .flatten()
+            .min()
+            .unwrap_or(ASSUMED);
+        let slowest = self
+            .slowest
+            .values
+            .into_iter()
+            .flatten()
+            .max()
+            .unwrap_or(round_trip);
         // Two retransmissions in a row take three timeouts. An outage must not raise the limits further.
-        Timing { round_trip, slowest: slowest.min((round_trip + RETRANSMISSION) * 3) }
+        Timing {
+            round_trip,
+            slowest: slowest.min((round_trip + RETRANSMISSION) * 3),
+        }
     }
 }
 
@@ -99,7 +117,12 @@ impl Timing {
 
     /// How long a new connection waits before it also tries another session or target.
     pub fn attempt_delay(self) -> Duration {
-        self.connect_time() * 2 + if self.is_lossy() { SYN_RETRANSMISSION } else { Duration::ZERO }
+        self.connect_time() * 2
+            + if self.is_lossy() {
+                SYN_RETRANSMISSION
+            } else {
+                Duration::ZERO
+            }
     }
 
     /// The timeout of one step of a connection attempt, which is `local` without any distance.
@@ -116,7 +139,11 @@ impl Timing {
     /// The same if a client waits, and the gateway answers neither on any connection nor a new one. On a short link without loss, six
     /// retransmission timeouts are evidence enough.
     pub fn outage_limit(self) -> Duration {
-        if self.is_long() || self.is_lossy() { self.silence_limit() } else { Duration::from_millis(1_250) }
+        if self.is_long() || self.is_lossy() {
+            self.silence_limit()
+        } else {
+            Duration::from_millis(1_250)
+        }
     }
 }
 
@@ -131,7 +158,9 @@ mod tests {
     /// One sample every 500 ms.
     fn measure(samples: &[u64]) -> Timing {
         let mut round_trips = RoundTrips::default();
-        (0..).zip(samples).for_each(|(at, sample)| round_trips.record(ms(*sample), ms(at * 500)));
+        (0..)
+            .zip(samples)
+            .for_each(|(at, sample)| round_trips.record(ms(*sample), ms(at * 500)));
         round_trips.timing()
     }
 
@@ -148,7 +177,11 @@ mod tests {
             (&[400, 60_000], [2_900, 14_400, 14_400]),
         ] {
             let timing = measure(samples);
-            let found = [timing.attempt_delay(), timing.silence_limit(), timing.outage_limit()];
+            let found = [
+                timing.attempt_delay(),
+                timing.silence_limit(),
+                timing.outage_limit(),
+            ];
             assert_eq!(found, expected.map(ms), "{samples:?}");
         }
     }
@@ -156,7 +189,10 @@ mod tests {
     #[test]
     fn connections_need_own_sessions_on_long_and_on_lossy_links() {
         assert!(measure(&[80]).needs_own_sessions() && measure(&[2, 210]).needs_own_sessions());
-        assert!(!measure(&[1, 30, 30]).needs_own_sessions(), "a busy machine is no long link");
+        assert!(
+            !measure(&[1, 30, 30]).needs_own_sessions(),
+            "a busy machine is no long link"
+        );
     }
 
     #[test]

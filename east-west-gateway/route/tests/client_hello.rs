@@ -1,7 +1,11 @@
 //! Properties of the ClientHello parser: it parses the messages of rustls, never panics, and gives the same result
 //! however the bytes are split.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests fail by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "tests fail by panicking"
+)]
 
 use std::sync::Arc;
 
@@ -16,14 +20,19 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, SupportedProtocolVer
 const NAME: &str = "outbound_.8080_._.echo.demo.svc.clusterset.local";
 
 /// The ClientHello of rustls.
-fn real_hello(name: &str, alpn: &[&str], versions: &[&'static SupportedProtocolVersion]) -> Vec<u8> {
+fn real_hello(
+    name: &str,
+    alpn: &[&str],
+    versions: &[&'static SupportedProtocolVersion],
+) -> Vec<u8> {
     let mut config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_protocol_versions(versions)
         .unwrap()
         .with_root_certificates(RootCertStore::empty())
         .with_no_client_auth();
     config.alpn_protocols = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
-    let mut client = ClientConnection::new(Arc::new(config), name.to_owned().try_into().unwrap()).unwrap();
+    let mut client =
+        ClientConnection::new(Arc::new(config), name.to_owned().try_into().unwrap()).unwrap();
     let mut bytes = Vec::new();
     client.write_tls(&mut bytes).unwrap();
     bytes
@@ -50,14 +59,34 @@ fn complete(bytes: &[u8]) -> ClientHello {
 
 #[test]
 fn hello_of_rustls_is_parsed() {
-    let both = complete(&real_hello(NAME, &["istio", "h2"], &[&version::TLS13, &version::TLS12]));
+    let both = complete(&real_hello(
+        NAME,
+        &["istio", "h2"],
+        &[&version::TLS13, &version::TLS12],
+    ));
     assert_eq!(both.server_name.as_deref(), Some(NAME));
-    assert_eq!(both.alpn, [Box::from(*b"istio") as Box<[u8]>, Box::from(*b"h2")]);
+    assert_eq!(
+        both.alpn,
+        [Box::from(*b"istio") as Box<[u8]>, Box::from(*b"h2")]
+    );
     assert_eq!(both.tls_version, TlsVersion::Tls13);
-    assert_eq!(sni::parse(both.server_name.as_deref().unwrap()).unwrap().0.sni(), NAME);
+    assert_eq!(
+        sni::parse(both.server_name.as_deref().unwrap())
+            .unwrap()
+            .0
+            .sni(),
+        NAME
+    );
 
     let old = complete(&real_hello("127.0.0.1", &[], &[&version::TLS12]));
-    assert_eq!(old, ClientHello { server_name: None, alpn: vec![], tls_version: TlsVersion::Tls12 });
+    assert_eq!(
+        old,
+        ClientHello {
+            server_name: None,
+            alpn: vec![],
+            tls_version: TlsVersion::Tls12
+        }
+    );
 }
 
 #[test]
@@ -89,7 +118,8 @@ fn damaged_hello_gives_the_same_result_for_every_split() {
 /// The variable `ISTHMUS_FUZZ_INPUTS` sets their number, when the test is built.
 #[test]
 fn changed_hellos_are_handled() {
-    let count: u32 = option_env!("ISTHMUS_FUZZ_INPUTS").map_or(20_000, |count| count.parse().unwrap());
+    let count: u32 =
+        option_env!("ISTHMUS_FUZZ_INPUTS").map_or(20_000, |count| count.parse().unwrap());
     let hello = real_hello(NAME, &["istio", "h2"], &[&version::TLS13, &version::TLS12]);
     let (mut random, mut complete) = (StdRng::seed_from_u64(1), 0);
     for _ in 0..count {

@@ -64,8 +64,11 @@ mod tests {
         let bundle = Bundle::new("east.lab".parse().unwrap(), vec![], 7, 9);
         // sha256("bundle" 0x00, field 1 "east.lab", field 3 = 7, field 4 = 9)
         let expected = "0104bc40867bff56d1a8db3a7e2c3e9649516d41f30e25db9cc3bf5e8a6af77ff7";
-        let hash: String =
-            ContentHash::of_bundle(&bundle).0.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hash: String = ContentHash::of_bundle(&bundle)
+            .0
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
         assert_eq!(hash, expected);
     }
 }

@@ -41,8 +41,8 @@ pub use self::migrate::MigrateArgs;
 pub use self::network_policies::NetworkPoliciesArgs;
 pub use self::proxy::{InjectArgs, KubectlArgs, PodArgs, ProxyCommand, Section};
 pub use self::setup::{
-    ChartArgs, ClustersArgs, GatherArgs, InstallArgs, JoinArgs, NewClusterArgs, ProbeCommand, UninstallArgs,
-    UpgradeArgs,
+    ChartArgs, ClustersArgs, GatherArgs, InstallArgs, JoinArgs, NewClusterArgs, ProbeCommand,
+    UninstallArgs, UpgradeArgs,
 };
 pub use self::snapshot::SnapshotCommand;
 pub use self::token::{TokenCommand, TokenFormat};
@@ -166,7 +166,13 @@ pub struct Arguments {
 #[derive(Debug, Clone, clap::Args)]
 pub struct ConnectionArgs {
     /// Federation servers, tried in this order.
-    #[arg(long, global = true, env = "ISTHMUS_SERVERS", value_name = "HOST:PORT,...", value_delimiter = ',')]
+    #[arg(
+        long,
+        global = true,
+        env = "ISTHMUS_SERVERS",
+        value_name = "HOST:PORT,...",
+        value_delimiter = ','
+    )]
     pub servers: Vec<String>,
     /// Directory with the operator's certificate (cert.pem, key.pem) and the clusterset's CA (ca.pem).
     #[arg(long, global = true, env = "ISTHMUS_IDENTITY", value_name = "DIR")]
@@ -419,9 +425,19 @@ mod tests {
     #[test]
     fn every_command_has_an_example() {
         fn check(command: &clap::Command) {
-            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-            assert!(help.contains("Example"), "{} --help has no example", command.get_name());
-            command.get_subcommands().filter(|command| !command.is_hide_set()).for_each(check);
+            let help = command
+                .get_after_help()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            assert!(
+                help.contains("Example"),
+                "{} --help has no example",
+                command.get_name()
+            );
+            command
+                .get_subcommands()
+                .filter(|command| !command.is_hide_set())
+                .for_each(check);
         }
         check(&Arguments::command());
     }

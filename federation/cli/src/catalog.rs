@@ -44,14 +44,25 @@ impl CatalogView {
         port: NonZeroU16,
     ) -> Ranking {
         let inputs = self.failover_inputs.get(from).cloned().unwrap_or_default();
-        Caller { cluster: from, clusters: &self.view.clusters, inputs: &inputs, loads, now: self.now }
-            .rank(&self.view, service, port)
+        Caller {
+            cluster: from,
+            clusters: &self.view.clusters,
+            inputs: &inputs,
+            loads,
+            now: self.now,
+        }
+        .rank(&self.view, service, port)
     }
 
     /// The routing of all clusters. It needs the whole catalog.
     pub fn routing(&self) -> Routing {
         let (view, inputs) = (self.view.clone(), self.failover_inputs.clone());
-        Routing { view, inputs, demand: self.demand.clone(), now: self.now }
+        Routing {
+            view,
+            inputs,
+            demand: self.demand.clone(),
+            now: self.now,
+        }
     }
 
     /// Bytes per second from `from` to `to`, if measured.
@@ -61,11 +72,17 @@ impl CatalogView {
 
     /// All exported services, and former ones that still have a VIP.
     pub fn services(&self) -> BTreeSet<&ServiceId> {
-        self.view.exports.keys().chain(self.view.vips.keys()).collect()
+        self.view
+            .exports
+            .keys()
+            .chain(self.view.vips.keys())
+            .collect()
     }
 }
 
 /// Whether any exporter of `service` declares a capacity.
 pub(crate) fn declares_capacity(view: &FederationView, service: &ServiceId) -> bool {
-    view.exports.get(service).is_some_and(|exporters| exporters.values().any(|it| it.capacity.is_some()))
+    view.exports
+        .get(service)
+        .is_some_and(|exporters| exporters.values().any(|it| it.capacity.is_some()))
 }

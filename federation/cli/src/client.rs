@@ -61,14 +61,21 @@ impl Client {
         let home = Home::new(connection);
         let clusterset = home.load()?;
         let saved = clusterset.servers();
-        let identity =
-            connection.identity.clone().or_else(|| (!saved.is_empty()).then(|| home.ca().join("admin")));
+        let identity = connection
+            .identity
+            .clone()
+            .or_else(|| (!saved.is_empty()).then(|| home.ca().join("admin")));
         if !connection.servers.is_empty() {
             return Self::new(&connection.servers, identity.as_ref());
         }
         let servers: Vec<String> = saved.iter().map(|(member, _)| member.api.clone()).collect();
         let mut client = Self::new(&servers, identity.as_ref())?;
-        let tunnels = join_all(saved.iter().map(|(member, cluster)| tunnel(&member.api, cluster))).await;
+        let tunnels = join_all(
+            saved
+                .iter()
+                .map(|(member, cluster)| tunnel(&member.api, cluster)),
+        )
+        .await;
         for (server, tunnel) in servers.into_iter().zip(tunnels) {
             if let Some(tunnel) = tunnel {
                 client.admin.add_tunnel(server, tunnel.address.clone());
@@ -86,8 +93,11 @@ impl Client {
             ));
         }
         let Some(dir) = identity else {
-            return Err(Failure::new(Kind::Usage, "no operator certificate is configured")
-                .hint("use --identity DIR with cert.pem, key.pem and ca.pem, or set ISTHMUS_IDENTITY"));
+            return Err(
+                Failure::new(Kind::Usage, "no operator certificate is configured").hint(
+                    "use --identity DIR with cert.pem, key.pem and ca.pem, or set ISTHMUS_IDENTITY",
+                ),
+            );
         };
         let unusable = |files: &str, error: &dyn Error| {
             Failure::new(Kind::Usage, format!("invalid {files} in {}: {}", dir.display(), error_chain(error)))
@@ -97,7 +107,10 @@ impl Client {
             .map_err(|error| unusable("cert.pem or key.pem", &error))?;
         let bundle = bundle_from_pem(identity.id().trust_domain(), &read(dir, "ca.pem")?)
             .map_err(|error| unusable("ca.pem", &error))?;
-        let certificate = OperatorCertificate { folder: dir.clone(), identity: identity.clone() };
+        let certificate = OperatorCertificate {
+            folder: dir.clone(),
+            identity: identity.clone(),
+        };
         let servers = Servers::new(servers.to_vec()).map_err(|error| {
             Failure::new(Kind::Usage, format!("invalid --servers: {error}"))
                 .hint("use --servers HOST:PORT,HOST:PORT")
@@ -107,18 +120,28 @@ impl Client {
             identity: Some(SharedIdentity::new(identity.clone())),
             server: ServerAuth::Bundles {
                 bundles: SharedBundles::new(bundles),
-                authorize: Arc::new(FederationServers { clusterset: Some(bundle.trust_domain.clone()) }),
+                authorize: Arc::new(FederationServers {
+                    clusterset: Some(bundle.trust_domain.clone()),
+                }),
             },
             alpn: vec![b"h2".to_vec()],
         })
         .map_err(|error| unusable("cert.pem or key.pem", &error))?;
         let admin = AdminClient::connect(servers, identity, &bundle, Timing::default())
             .map_err(|error| unusable("cert.pem or ca.pem", &error))?;
-        Ok(Self { admin, tls, certificate, tunnels: Vec::new() })
+        Ok(Self {
+            admin,
+            tls,
+            certificate,
+            tunnels: Vec::new(),
+        })
     }
 
     /// Waits for a call of `admin`. If no server is available, checks whether TLS is the cause.
-    pub async fn call<T>(&self, call: impl Future<Output = Result<T, ClientError>>) -> Result<T, Failure> {
+    pub async fn call<T>(
+        &self,
+        call: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, Failure> {
         match call.await {
             Ok(response) => Ok(response),
             Err(error) => Err(self.explain(&error).await),
@@ -150,11 +173,14 @@ impl Client {
     }
 
     async fn explain(&self, error: &ClientError) -> Failure {
-        let is_unavailable =
-            matches!(error, ClientError::Unreachable { .. } | ClientError::Unavailable { .. });
+        let is_unavailable = matches!(
+            error,
+            ClientError::Unreachable { .. } | ClientError::Unavailable { .. }
+        );
         if is_unavailable && !error.is_unimplemented() {
             let (servers, tls) = (self.admin.servers(), Arc::clone(&self.tls));
-            let diagnosis = tokio::task::spawn_blocking(move || diagnose::tls_error(&servers, &tls)).await;
+            let diagnosis =
+                tokio::task::spawn_blocking(move || diagnose::tls_error(&servers, &tls)).await;
             if let Ok(Some(error)) = diagnosis {
                 return diagnose::tls_failure(&error, &self.certificate);
             }
@@ -168,19 +194,28 @@ async fn tunnel(address: &str, cluster: &Cluster) -> Option<ForwardedPort> {
     if accepts_connections(address).await {
         return None;
     }
-    timeout(TUNNEL_TIMEOUT, cluster.forward(SERVER_POD, 7400)).await.ok()?.ok()
+    timeout(TUNNEL_TIMEOUT, cluster.forward(SERVER_POD, 7400))
+        .await
+        .ok()?
+        .ok()
 }
 
 /// `address` is `host:port`.
 pub(crate) async fn accepts_connections(address: &str) -> bool {
-    matches!(timeout(DIRECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_)))
+    matches!(
+        timeout(DIRECT_TIMEOUT, TcpStream::connect(address)).await,
+        Ok(Ok(_))
+    )
 }
 
 fn read(dir: &Path, name: &str) -> Result<Zeroizing<String>, Failure> {
     let path = dir.join(name);
     let unreadable = |cause: &dyn Error| {
-        Failure::new(Kind::Usage, format!("cannot read {}: {cause}", path.display()))
-            .hint("--identity needs a directory with cert.pem, key.pem and ca.pem")
+        Failure::new(
+            Kind::Usage,
+            format!("cannot read {}: {cause}", path.display()),
+        )
+        .hint("--identity needs a directory with cert.pem, key.pem and ca.pem")
     };
     let bytes = std::fs::read(&path).map_err(|error| unreadable(&error))?;
     text_of_file(bytes).map_err(|error| unreadable(&error))

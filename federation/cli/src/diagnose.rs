@@ -33,7 +33,10 @@ pub(crate) fn tls_error(servers: &[String], config: &Arc<ClientConfig>) -> Optio
 }
 
 fn handshake(server: &str, config: Arc<ClientConfig>) -> io::Result<()> {
-    let address = server.to_socket_addrs()?.next().ok_or(io::ErrorKind::NotFound)?;
+    let address = server
+        .to_socket_addrs()?
+        .next()
+        .ok_or(io::ErrorKind::NotFound)?;
     let tcp = TcpStream::connect_timeout(&address, TIMEOUT)?;
     tcp.set_read_timeout(Some(TIMEOUT))?;
     tcp.set_write_timeout(Some(TIMEOUT))?;

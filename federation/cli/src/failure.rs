@@ -32,7 +32,12 @@ pub struct Failure {
 impl Failure {
     /// Creates a failure. `cause` is a phrase without a full stop.
     pub fn new(kind: Kind, cause: impl Into<String>) -> Self {
-        Self { kind, cause: cause.into(), hint: None, reason: None }
+        Self {
+            kind,
+            cause: cause.into(),
+            hint: None,
+            reason: None,
+        }
     }
 
     /// Adds what to do next, as a phrase without a full stop.

@@ -62,9 +62,19 @@ pub(crate) struct Member {
 
 impl Home {
     pub(crate) fn new(connection: &ConnectionArgs) -> Self {
-        let variable = |name| std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
-        let config = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")));
-        Self(connection.home.clone().unwrap_or_else(|| config.unwrap_or_default().join("isthmus")))
+        let variable = |name| {
+            std::env::var_os(name)
+                .filter(|path| !path.is_empty())
+                .map(PathBuf::from)
+        };
+        let config =
+            variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")));
+        Self(
+            connection
+                .home
+                .clone()
+                .unwrap_or_else(|| config.unwrap_or_default().join("isthmus")),
+        )
     }
 
     /// The output of `ca init`.
@@ -83,20 +93,32 @@ impl Home {
     }
 
     /// Changes the file. Several commands can run at the same time.
-    pub(crate) async fn update<T>(&self, change: impl FnOnce(&mut Clusterset) -> T) -> Result<T, Failure> {
+    pub(crate) async fn update<T>(
+        &self,
+        change: impl FnOnce(&mut Clusterset) -> T,
+    ) -> Result<T, Failure> {
         let _lock = self.lock(FILE).await?;
         let mut clusterset = self.load()?;
         let result = change(&mut clusterset);
         let text = format!("{:#}\n", serde_json::json!(clusterset));
-        OutputDir { path: &self.0, overwrite: true }.write(&[(FILE, &text)])?;
+        OutputDir {
+            path: &self.0,
+            overwrite: true,
+        }
+        .write(&[(FILE, &text)])?;
         Ok(result)
     }
 
     /// Waits until no other command holds the lock with this name. Dropping the file releases it.
     pub(crate) async fn lock(&self, name: &str) -> Result<File, Failure> {
         let path = self.0.join(format!(".{name}.lock"));
-        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0);
-        let file = created.and_then(|()| File::create(&path)).map_err(|error| unusable(&path, &error))?;
+        let created = fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&self.0);
+        let file = created
+            .and_then(|()| File::create(&path))
+            .map_err(|error| unusable(&path, &error))?;
         loop {
             match file.try_lock() {
                 Ok(()) => return Ok(file),
@@ -110,9 +132,13 @@ impl Home {
 impl Clusterset {
     /// The servers whose addresses are known, with their clusters.
     pub(crate) fn servers(&self) -> Vec<(&Member, &Cluster)> {
-        let servers =
-            self.clusters.values().filter_map(|saved| Some((saved.server.as_ref()?, &saved.access)));
-        let mut servers: Vec<_> = servers.filter(|(member, _)| !member.api.is_empty()).collect();
+        let servers = self
+            .clusters
+            .values()
+            .filter_map(|saved| Some((saved.server.as_ref()?, &saved.access)));
+        let mut servers: Vec<_> = servers
+            .filter(|(member, _)| !member.api.is_empty())
+            .collect();
         // A server that is being added has the highest id, and cannot answer yet.
         servers.sort_by_key(|(member, _)| member.id);
         servers
@@ -143,12 +169,19 @@ impl Clusterset {
         context: Option<&str>,
         namespace: Option<&str>,
     ) -> Result<Cluster, Failure> {
-        let saved = self.clusters.values().next().map(|saved| saved.access.namespace.as_str());
+        let saved = self
+            .clusters
+            .values()
+            .next()
+            .map(|saved| saved.access.namespace.as_str());
         Cluster::open(context, namespace.or(saved).unwrap_or("isthmus-system")).await
     }
 }
 
 fn unusable(path: &Path, error: &dyn std::error::Error) -> Failure {
-    Failure::new(Kind::Usage, format!("cannot use {}: {error}", path.display()))
-        .hint("correct the file, or select another directory with --home")
+    Failure::new(
+        Kind::Usage,
+        format!("cannot use {}: {error}", path.display()),
+    )
+    .hint("correct the file, or select another directory with --home")
 }

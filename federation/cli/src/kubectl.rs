@@ -29,8 +29,14 @@ impl ForwardedPort {
     /// Waits until `kubectl` has lost the pod. Meanwhile, it reads the output, because a full pipe would block `kubectl`.
     pub(crate) async fn ended(&mut self) {
         let mut stderr = self.kubectl.stderr.take();
-        let errors = async { tokio::io::copy(stderr.as_mut()?, &mut tokio::io::sink()).await.ok() };
-        tokio::join!(errors, async { while let Ok(Some(_)) = self.output.next_line().await {} });
+        let errors = async {
+            tokio::io::copy(stderr.as_mut()?, &mut tokio::io::sink())
+                .await
+                .ok()
+        };
+        tokio::join!(errors, async {
+            while let Ok(Some(_)) = self.output.next_line().await {}
+        });
     }
 }
 
@@ -49,20 +55,43 @@ fn not_installed(program: &str, error: &std::io::Error) -> Failure {
 }
 
 /// Runs `kubectl` or `helm` with this input, and returns its output. `action` names the command in errors.
-pub(crate) async fn execute(mut command: Command, input: &str, action: &str) -> Result<String, Failure> {
-    let program = command.as_std().get_program().to_string_lossy().into_owned();
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    let mut child = command.spawn().map_err(|error| not_installed(&program, &error))?;
+pub(crate) async fn execute(
+    mut command: Command,
+    input: &str,
+    action: &str,
+) -> Result<String, Failure> {
+    let program = command
+        .as_std()
+        .get_program()
+        .to_string_lossy()
+        .into_owned();
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true);
+    let mut child = command
+        .spawn()
+        .map_err(|error| not_installed(&program, &error))?;
     let stdin = child.stdin.take();
     // A command that fails early does not read its input. Its status decides.
     let write = async move { stdin?.write_all(input.as_bytes()).await.ok() };
-    let output = tokio::join!(child.wait_with_output(), write).0.map_err(Failure::from_io)?;
+    let output = tokio::join!(child.wait_with_output(), write)
+        .0
+        .map_err(Failure::from_io)?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
     let error = String::from_utf8_lossy(&output.stderr);
-    let kind = if error.contains("(NotFound)") { Kind::NotFound } else { Kind::Unreachable };
-    Err(Failure::new(kind, format!("{program} {action} failed: {}", error.trim())))
+    let kind = if error.contains("(NotFound)") {
+        Kind::NotFound
+    } else {
+        Kind::Unreachable
+    };
+    Err(Failure::new(
+        kind,
+        format!("{program} {action} failed: {}", error.trim()),
+    ))
 }
 
 /// Runs `kubectl` and returns its output.
@@ -84,25 +113,40 @@ pub(crate) async fn forward(
     forward_with(kubectl, pod, port).await
 }
 
-async fn forward_with(mut kubectl: Command, pod: &str, port: u16) -> Result<ForwardedPort, Failure> {
+async fn forward_with(
+    mut kubectl: Command,
+    pod: &str,
+    port: u16,
+) -> Result<ForwardedPort, Failure> {
     let (pod, port) = (format!("pod/{pod}"), format!(":{port}"));
     kubectl.args(["port-forward", &pod, &port]);
     kubectl.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut kubectl = kubectl.spawn().map_err(|error| not_installed("kubectl", &error))?;
+    let mut kubectl = kubectl
+        .spawn()
+        .map_err(|error| not_installed("kubectl", &error))?;
     let mut lines = BufReader::new(kubectl.stdout.take().ok_or_else(no_output)?).lines();
     // `Forwarding from 127.0.0.1:43210 -> 15000`
     let first = lines.next_line().await.map_err(Failure::from_io)?;
-    let address = first.as_deref().and_then(|line| line.strip_prefix("Forwarding from ")?.split(' ').next());
+    let address = first
+        .as_deref()
+        .and_then(|line| line.strip_prefix("Forwarding from ")?.split(' ').next());
     if let Some(address) = address {
-        return Ok(ForwardedPort { address: address.to_owned(), kubectl, output: lines });
+        return Ok(ForwardedPort {
+            address: address.to_owned(),
+            kubectl,
+            output: lines,
+        });
     }
     let output = kubectl.wait_with_output().await.map_err(Failure::from_io)?;
     let error = String::from_utf8_lossy(&output.stderr);
-    let kind = if error.contains("(NotFound)") { Kind::NotFound } else { Kind::Unreachable };
+    let kind = if error.contains("(NotFound)") {
+        Kind::NotFound
+    } else {
+        Kind::Unreachable
+    };
     let cause = format!("cannot connect to {pod}: {}", error.trim());
     if error.to_lowercase().contains("forbidden") {
-        let next =
-            "ask for the permissions to get pods and to create pods/portforward in the namespace of the pod";
+        let next = "ask for the permissions to get pods and to create pods/portforward in the namespace of the pod";
         return Err(Failure::new(Kind::Unreachable, cause).hint(next));
     }
     Err(Failure::new(kind, cause))

@@ -44,7 +44,8 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             // Ignored if standard error is closed: the exit code still reports the failure.
-            let _ = std::io::Write::write_all(&mut std::io::stderr(), failure.to_string().as_bytes());
+            let _ =
+                std::io::Write::write_all(&mut std::io::stderr(), failure.to_string().as_bytes());
             ExitCode::from(failure.exit_code())
         }
     }

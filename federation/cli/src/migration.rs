@@ -77,8 +77,12 @@ impl Installation {
     /// Sets the chart value at a path such as `sidecars/enabled`. Null changes nothing.
     fn set(&mut self, path: &str, value: impl Serialize) {
         if let Some(value) = Some(json!(value)).filter(|value| !value.is_null()) {
-            self.values =
-                merged([&self.values, &path.rsplit('/').fold(value, |value, key| json!({ key: value }))]);
+            self.values = merged([
+                &self.values,
+                &path
+                    .rsplit('/')
+                    .fold(value, |value, key| json!({ key: value })),
+            ]);
         }
     }
 
@@ -91,25 +95,53 @@ impl Installation {
     }
 
     /// Reports what the input lacks for an object. The verdict stays, because the rest can be in other files.
-    fn warn(&mut self, Comparison { kind, namespace, name, .. }: &Comparison, message: &str) {
+    fn warn(
+        &mut self,
+        Comparison {
+            kind,
+            namespace,
+            name,
+            ..
+        }: &Comparison,
+        message: &str,
+    ) {
         let key = format!("{namespace}/{name}");
         let subject = format!("{kind} {}", key.trim_start_matches('/'));
-        self.warnings.push(format!("{}: {message}", subject.trim_end()));
+        self.warnings
+            .push(format!("{}: {message}", subject.trim_end()));
     }
 
     /// The settings of an agent with these values, as far as the translation of files depends on them.
     fn settings(&self) -> MeshSettings {
         let names = self.values.list("/sidecars/rootNamespaces").iter();
-        let root = names.filter_map(|name| name.text("").parse::<Namespace>().ok()).collect();
-        MeshSettings { root, ..MeshSettings::default() }
+        let root = names
+            .filter_map(|name| name.text("").parse::<Namespace>().ok())
+            .collect();
+        MeshSettings {
+            root,
+            ..MeshSettings::default()
+        }
     }
 }
 
 impl Migration {
-    pub(crate) fn new(Input { sources, unreadable, warnings }: Input) -> Self {
+    pub(crate) fn new(
+        Input {
+            sources,
+            unreadable,
+            warnings,
+        }: Input,
+    ) -> Self {
         let values = json!({"semantics": "istio", "sidecars": {"enabled": true}, "ingress": {"enabled": true}, "telemetry": {"enabled": true}});
-        let mut installation = Installation { values, warnings, ..Installation::default() };
-        let mut migration = Self { unreadable, ..Self::default() };
+        let mut installation = Installation {
+            values,
+            warnings,
+            ..Installation::default()
+        };
+        let mut migration = Self {
+            unreadable,
+            ..Self::default()
+        };
         // Resources refer to the providers, classes and gateways of the installation.
         let mut objects = Vec::new();
         for source in &sources {
@@ -124,21 +156,34 @@ impl Migration {
             match controllers.owner(&source.object) {
                 Owner::Other => migration.other_controllers += 1,
                 Owner::Istio(comparison) => migration.push(source, comparison),
-                Owner::Mesh if is_mesh_api(source.object.text("/apiVersion")) => resources.push(source),
-                Owner::Mesh => match workloads::compare(&source.object, &sources, &mut installation) {
-                    Some(comparison) => migration.push(source, comparison),
-                    None => unrelated.push(source),
-                },
+                Owner::Mesh if is_mesh_api(source.object.text("/apiVersion")) => {
+                    resources.push(source)
+                }
+                Owner::Mesh => {
+                    match workloads::compare(&source.object, &sources, &mut installation) {
+                        Some(comparison) => migration.push(source, comparison),
+                        None => unrelated.push(source),
+                    }
+                }
             }
         }
-        if let Ok(domain) = Hostname::try_from(installation.values.text("/clusterDomain").to_owned()) {
+        if let Ok(domain) =
+            Hostname::try_from(installation.values.text("/clusterDomain").to_owned())
+        {
             agent_policy::set_cluster_domain(domain);
         }
-        let services = sources.iter().filter(|source| source.object.text("/kind") == "Service");
-        let translated: Vec<_> =
-            resources.iter().copied().chain(services).map(|source| &source.object).collect();
-        for (source, compared) in
-            resources.into_iter().zip(verdict::compare(&translated, installation.settings()))
+        let services = sources
+            .iter()
+            .filter(|source| source.object.text("/kind") == "Service");
+        let translated: Vec<_> = resources
+            .iter()
+            .copied()
+            .chain(services)
+            .map(|source| &source.object)
+            .collect();
+        for (source, compared) in resources
+            .into_iter()
+            .zip(verdict::compare(&translated, installation.settings()))
         {
             match compared {
                 Some(mut comparison) => {
@@ -152,12 +197,20 @@ impl Migration {
     }
 
     fn push(&mut self, source: &Source, comparison: Comparison) {
-        self.resources.push(Resource { comparison, file: source.file.clone() });
+        self.resources.push(Resource {
+            comparison,
+            file: source.file.clone(),
+        });
     }
 
     fn finish(mut self, mut installation: Installation, unrelated: &[&Source]) -> Self {
         ambient::add_label(&mut installation);
-        let Installation { values, mesh_configs, mut warnings, .. } = installation;
+        let Installation {
+            values,
+            mesh_configs,
+            mut warnings,
+            ..
+        } = installation;
         if mesh_configs.len() > 1 {
             let count = mesh_configs.len();
             warnings.push(format!(
@@ -168,14 +221,28 @@ impl Migration {
         if self.resources.is_empty() {
             warnings.push("the input has no resource and no configuration of Istio".to_owned());
         }
-        self.resources.sort_by_key(|Resource { comparison: it, .. }| {
-            (it.result, it.namespace.clone(), it.kind.clone(), it.name.clone())
-        });
-        Self { values, warnings, unrelated: unrelated.len(), ..self }
+        self.resources
+            .sort_by_key(|Resource { comparison: it, .. }| {
+                (
+                    it.result,
+                    it.namespace.clone(),
+                    it.kind.clone(),
+                    it.name.clone(),
+                )
+            });
+        Self {
+            values,
+            warnings,
+            unrelated: unrelated.len(),
+            ..self
+        }
     }
 
     pub(crate) fn count(&self, verdict: Verdict) -> usize {
-        self.resources.iter().filter(|resource| resource.comparison.result == verdict).count()
+        self.resources
+            .iter()
+            .filter(|resource| resource.comparison.result == verdict)
+            .count()
     }
 }
 
@@ -187,8 +254,17 @@ pub(crate) fn values_of_file(path: &Path) -> Option<Value> {
     if !input.sources.iter().any(releases::is_unambiguous) {
         return None;
     }
-    let Migration { resources, values, warnings, .. } = Migration::new(input);
-    for detail in resources.iter().flat_map(|resource| &resource.comparison.details).chain(&warnings) {
+    let Migration {
+        resources,
+        values,
+        warnings,
+        ..
+    } = Migration::new(input);
+    for detail in resources
+        .iter()
+        .flat_map(|resource| &resource.comparison.details)
+        .chain(&warnings)
+    {
         note(format_args!("{}: {detail}", path.display()));
     }
     note("Istio's injection labels need --set sidecars.istio=true, once Istio no longer runs");

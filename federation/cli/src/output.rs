@@ -43,10 +43,15 @@ pub fn print_frame(report: &impl Report, format: Format, clears: bool) -> Result
         Format::Table => report.to_text(),
         Format::Json => {
             let json = serde_json::to_string(report);
-            json.map(|line| line + "\n").map_err(|error| Failure::new(Kind::Refused, error.to_string()))?
+            json.map(|line| line + "\n")
+                .map_err(|error| Failure::new(Kind::Refused, error.to_string()))?
         }
     };
-    write_unless_closed([if clears { "\x1b[H\x1b[2J" } else { "" }, &text].concat().as_bytes())
+    write_unless_closed(
+        [if clears { "\x1b[H\x1b[2J" } else { "" }, &text]
+            .concat()
+            .as_bytes(),
+    )
 }
 
 /// Writes to standard output. A closed pipe (`| head`) is not a failure.
@@ -57,7 +62,9 @@ pub fn write(bytes: &[u8]) -> Result<(), Failure> {
 fn write_unless_closed(bytes: &[u8]) -> Result<bool, Failure> {
     let mut out = std::io::stdout().lock();
     match out.write_all(bytes).and_then(|()| out.flush()) {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(Failure::from_io(error)),
+        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
+            Err(Failure::from_io(error))
+        }
         written => Ok(written.is_ok()),
     }
 }
@@ -85,7 +92,11 @@ pub fn format_share(thousandths: u32) -> String {
 pub fn format_micros(micros: u32) -> String {
     match micros {
         0..995 => format!("0.{:02} ms", micros.div_ceil(10)),
-        995..9_950 => format!("{}.{} ms", (micros + 50) / 1_000, (micros + 50) % 1_000 / 100),
+        995..9_950 => format!(
+            "{}.{} ms",
+            (micros + 50) / 1_000,
+            (micros + 50) % 1_000 / 100
+        ),
         _ => format!("{} ms", (u64::from(micros) + 500) / 1_000),
     }
 }
@@ -108,24 +119,41 @@ pub struct Table {
 impl Table {
     /// Creates a table with these headings.
     pub fn new(headings: &[&str]) -> Self {
-        Self { rows: vec![headings.iter().map(|text| (*text).to_owned()).collect()] }
+        Self {
+            rows: vec![headings.iter().map(|text| (*text).to_owned()).collect()],
+        }
     }
 
     /// Adds a row. Empty cells are shown as a dash.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        let or_dash = |cell: String| if cell.is_empty() { "-".to_owned() } else { cell };
+        let or_dash = |cell: String| {
+            if cell.is_empty() {
+                "-".to_owned()
+            } else {
+                cell
+            }
+        };
         self.rows.push(cells.into_iter().map(or_dash).collect());
     }
 
     /// Formats the table with two spaces between columns and no trailing spaces.
     pub fn to_text(&self) -> String {
         let columns = self.rows.iter().map(Vec::len).max().unwrap_or(0);
-        let width =
-            |column: usize| self.rows.iter().filter_map(|row| Some(row.get(column)?.chars().count())).max();
-        let widths: Vec<usize> = (0..columns).map(|column| width(column).unwrap_or(0)).collect();
+        let width = |column: usize| {
+            self.rows
+                .iter()
+                .filter_map(|row| Some(row.get(column)?.chars().count()))
+                .max()
+        };
+        let widths: Vec<usize> = (0..columns)
+            .map(|column| width(column).unwrap_or(0))
+            .collect();
         let mut text = String::new();
         for row in &self.rows {
-            let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
+            let cells = row
+                .iter()
+                .zip(&widths)
+                .map(|(cell, width)| format!("{cell:<width$}"));
             text.push_str(cells.collect::<Vec<_>>().join("  ").trim_end());
             text.push('\n');
         }

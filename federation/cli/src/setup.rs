@@ -45,11 +45,17 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn new(timeout_seconds: u64) -> Self {
-        Self { started: Instant::now(), timeout: Duration::from_secs(timeout_seconds) }
+        Self {
+            started: Instant::now(),
+            timeout: Duration::from_secs(timeout_seconds),
+        }
     }
 
     pub(crate) fn step(&self, text: impl Display) {
-        note(format_args!("{:>4} s  {text}", self.started.elapsed().as_secs()));
+        note(format_args!(
+            "{:>4} s  {text}",
+            self.started.elapsed().as_secs()
+        ));
     }
 
     /// Repeats an attempt until it succeeds, or returns its last failure after the timeout. Waiting does not correct arguments.
@@ -80,7 +86,9 @@ pub(crate) fn problem(cause: impl Into<String>, next: impl Into<String>) -> Fail
 /// Reports all problems; the last one ends the command.
 pub(crate) fn report_all(mut problems: Vec<Failure>) -> Result<(), Failure> {
     let last = problems.pop();
-    problems.iter().for_each(|problem| note(problem.to_string().trim_end()));
+    problems
+        .iter()
+        .for_each(|problem| note(problem.to_string().trim_end()));
     last.map_or(Ok(()), Err)
 }
 

@@ -43,8 +43,8 @@ pub mod version;
 use std::time::Duration;
 
 use crate::arguments::{
-    Arguments, ClustersCommand, FailoverCommand, Format, MachineCommand, SnapshotCommand, TokenCommand,
-    TokenFormat, Verb,
+    Arguments, ClustersCommand, FailoverCommand, Format, MachineCommand, SnapshotCommand,
+    TokenCommand, TokenFormat, Verb,
 };
 use crate::client::Client;
 use crate::failure::Failure;
@@ -52,60 +52,103 @@ use crate::output::{note, print, write};
 
 /// Runs one command.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let Arguments { connection, output, verb } = arguments;
+    let Arguments {
+        connection,
+        output,
+        verb,
+    } = arguments;
     let connect = || Client::connect(&connection);
     match verb {
         Verb::Status => print(&status::fetch(&connect().await?).await?, output),
         Verb::Install(arguments) => install::run(&connection, &arguments, output).await,
         Verb::Join(arguments) => join::run(&connection, &arguments, output).await,
         Verb::Upgrade(arguments) => upgrade::run(&connection, &arguments, output).await,
-        Verb::Uninstall(arguments) => print(&uninstall::run(&connection, &arguments).await?, output),
+        Verb::Uninstall(arguments) => {
+            print(&uninstall::run(&connection, &arguments).await?, output)
+        }
         Verb::Gather(arguments) => print(&gather::run(&connection, &arguments).await?, output),
         Verb::Probe(command) => probe::run(command).await,
-        Verb::Check { wait, critical_only, connectivity, skipped, clusters } => {
-            let options = check::Options { wait: wait.map(Duration::from_secs), critical_only };
+        Verb::Check {
+            wait,
+            critical_only,
+            connectivity,
+            skipped,
+            clusters,
+        } => {
+            let options = check::Options {
+                wait: wait.map(Duration::from_secs),
+                critical_only,
+            };
             let mut check = check::check(&connect().await?, options).await?;
             if connectivity {
-                check.add_results(connectivity::check(&connection, &clusters, &skipped, options.wait).await?);
+                check.add_results(
+                    connectivity::check(&connection, &clusters, &skipped, options.wait).await?,
+                );
             }
             print(&check, output)?;
             check.to_result()
         }
-        Verb::Traffic { service, from } => {
-            print(&traffic::fetch(&connect().await?, service.as_ref(), from.as_ref()).await?, output)
-        }
+        Verb::Traffic { service, from } => print(
+            &traffic::fetch(&connect().await?, service.as_ref(), from.as_ref()).await?,
+            output,
+        ),
         Verb::Top(arguments) => top::run(&connect().await?, &arguments, output).await,
         Verb::Dashboard(arguments) => dashboard::run(&connection, &arguments, output).await,
-        Verb::Clusters { command: None | Some(ClustersCommand::List) } => {
-            print(&clusters::fetch(&connect().await?).await?, output)
-        }
-        Verb::Clusters { command: Some(ClustersCommand::Remove { cluster }) } => {
-            print(&clusters::remove(&connect().await?, &cluster).await?, output)
-        }
+        Verb::Clusters {
+            command: None | Some(ClustersCommand::List),
+        } => print(&clusters::fetch(&connect().await?).await?, output),
+        Verb::Clusters {
+            command: Some(ClustersCommand::Remove { cluster }),
+        } => print(
+            &clusters::remove(&connect().await?, &cluster).await?,
+            output,
+        ),
         Verb::Services { all } => print(&services::fetch(&connect().await?, all).await?, output),
-        Verb::Explain { service, gateway: Some(gateway), request, cluster, .. } => {
-            print(&explain_gateway::fetch(&cluster, &service, &gateway, &request).await?, output)
+        Verb::Explain {
+            service,
+            gateway: Some(gateway),
+            request,
+            cluster,
+            ..
+        } => print(
+            &explain_gateway::fetch(&cluster, &service, &gateway, &request).await?,
+            output,
+        ),
+        Verb::Explain {
+            pod: None, request, ..
+        } if request.is_present() => Err(explain_request::without_pod()),
+        Verb::Explain {
+            service,
+            from: Some(from),
+            ..
         }
-        Verb::Explain { pod: None, request, .. } if request.is_present() => {
-            Err(explain_request::without_pod())
-        }
-        Verb::Explain { service, from: Some(from), .. }
         | Verb::Failover(FailoverCommand::Explain { service, from }) => {
             let report = explain::fetch(&connect().await?, &service, &from).await?;
             print(&report, output)?;
             report.to_result()
         }
         // One of the arguments is required.
-        Verb::Explain { service, from: None, pod, request, cluster, gateway: None } => {
+        Verb::Explain {
+            service,
+            from: None,
+            pod,
+            request,
+            cluster,
+            gateway: None,
+        } => {
             let pod = pod.unwrap_or_default();
-            print(&explain_pod::fetch(&cluster, &service, &pod, &request).await?, output)
+            print(
+                &explain_pod::fetch(&cluster, &service, &pod, &request).await?,
+                output,
+            )
         }
         Verb::Dns(command) => dns::run(&connection, command, output).await,
         Verb::Drain(arguments) => drain::drain(&connect().await?, &arguments, output).await,
         Verb::Undrain(arguments) => drain::undrain(&connect().await?, &arguments, output).await,
         Verb::Drains => print(&drains::fetch(&connect().await?).await?, output),
         Verb::Failover(FailoverCommand::Simulate { scenario, service }) => {
-            let simulation = simulate::fetch(&connect().await?, &scenario, service.as_ref()).await?;
+            let simulation =
+                simulate::fetch(&connect().await?, &scenario, service.as_ref()).await?;
             print(&simulation, output)?;
             simulation.to_result()
         }
@@ -115,25 +158,43 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             rehearsal.to_result()
         }
         Verb::Members { command } => members::run(&connect().await?, command, output).await,
-        Verb::Audit { after, follow: true, .. } => audit::follow(&connect().await?, after, output).await,
-        Verb::Audit { after, last, follow: false } => {
-            print(&audit::fetch(&connect().await?, after, last).await?, output)
-        }
+        Verb::Audit {
+            after,
+            follow: true,
+            ..
+        } => audit::follow(&connect().await?, after, output).await,
+        Verb::Audit {
+            after,
+            last,
+            follow: false,
+        } => print(&audit::fetch(&connect().await?, after, last).await?, output),
         Verb::Snapshot(SnapshotCommand::Save { file }) => {
             print(&snapshot::save(&connect().await?, &file).await?, output)
         }
-        Verb::Snapshot(SnapshotCommand::Inspect { file }) => print(&snapshot::inspect(&file)?, output),
+        Verb::Snapshot(SnapshotCommand::Inspect { file }) => {
+            print(&snapshot::inspect(&file)?, output)
+        }
         Verb::Snapshot(SnapshotCommand::Restore { file, data_dir }) => {
             print(&snapshot::restore(&file, &data_dir)?, output)
         }
         Verb::Trust { command } => trust::run(&connect().await?, command, output).await,
         Verb::Ca(command) => ca::run(command, output),
-        Verb::Token(TokenCommand::Create { cluster, trust_domain, ttl, format, namespace, name }) => {
-            let created = token::create(&connect().await?, &cluster, trust_domain.as_ref(), ttl).await?;
+        Verb::Token(TokenCommand::Create {
+            cluster,
+            trust_domain,
+            ttl,
+            format,
+            namespace,
+            name,
+        }) => {
+            let created =
+                token::create(&connect().await?, &cluster, trust_domain.as_ref(), ttl).await?;
             note(created.note().trim_end());
             match (format, output) {
                 (TokenFormat::Token, _) => print(&created, output),
-                (TokenFormat::Secret, Format::Table) => write(created.secret(&namespace, &name).as_bytes()),
+                (TokenFormat::Secret, Format::Table) => {
+                    write(created.secret(&namespace, &name).as_bytes())
+                }
                 (TokenFormat::Secret, Format::Json) => {
                     print(&created.secret_object(&namespace, &name), output)
                 }
@@ -147,9 +208,13 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Migrate(arguments) => migrate::run(&arguments, output).await,
         Verb::Authz(command) => authz::run(command, output).await,
         Verb::Inject(arguments) => inject::run(&arguments, output).await,
-        Verb::NetworkPolicies(arguments) => network_policies::run(&connection, &arguments, output).await,
+        Verb::NetworkPolicies(arguments) => {
+            network_policies::run(&connection, &arguments, output).await
+        }
         Verb::Proxy(command) => proxy::run(command, output).await,
-        Verb::Machine(MachineCommand::Token(arguments)) => machine::token(&connection, &arguments).await,
+        Verb::Machine(MachineCommand::Token(arguments)) => {
+            machine::token(&connection, &arguments).await
+        }
         Verb::Version => print(&version::fetch(&connection).await, output),
         Verb::Completions { shell } => completions::run(shell),
     }

@@ -73,9 +73,17 @@ impl AdminClient {
         timing: Timing,
     ) -> Result<Self, ClientError> {
         let (bundles, _) = BundleSet::from_bundles([bundle]);
-        let tls =
-            mutual_tls(SharedIdentity::new(identity), SharedBundles::new(bundles), &bundle.trust_domain)?;
-        Ok(Self { servers, tls, timing, tunnels: BTreeMap::new() })
+        let tls = mutual_tls(
+            SharedIdentity::new(identity),
+            SharedBundles::new(bundles),
+            &bundle.trust_domain,
+        )?;
+        Ok(Self {
+            servers,
+            tls,
+            timing,
+            tunnels: BTreeMap::new(),
+        })
     }
 
     /// Connects to `tunnel` in place of `server`.
@@ -110,7 +118,13 @@ impl AdminClient {
             let response = method(stub, request.clone());
             async move {
                 let response = call(&server, &activity, limit, response).await?;
-                Ok((Responder { address: server, activity }, response))
+                Ok((
+                    Responder {
+                        address: server,
+                        activity,
+                    },
+                    response,
+                ))
             }
         })
         .await
@@ -128,26 +142,48 @@ impl AdminClient {
 
     /// Reads the status of the federation from the first server that responds.
     pub async fn status(&self) -> Result<wire::StatusResponse, ClientError> {
-        first_response(&self.servers(), |server| async move { self.status_of(&server).await }).await
+        first_response(&self.servers(), |server| async move {
+            self.status_of(&server).await
+        })
+        .await
     }
 
     /// Reads the status of one server.
     pub async fn status_of(&self, server: &str) -> Result<wire::StatusResponse, ClientError> {
         let status = wire::StatusRequest {};
         let (mut stub, activity) = self.stub(server);
-        call(server, &activity, self.timing.response_timeout, stub.status(status)).await
+        call(
+            server,
+            &activity,
+            self.timing.response_timeout,
+            stub.status(status),
+        )
+        .await
     }
 
     /// Lists the federation servers.
     pub async fn members(&self) -> Result<Vec<wire::Member>, ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.members(request).await };
-        Ok(self.call(self.timing.response_timeout, wire::MembersRequest {}, method).await?.members)
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.members(request).await };
+        Ok(self
+            .call(
+                self.timing.response_timeout,
+                wire::MembersRequest {},
+                method,
+            )
+            .await?
+            .members)
     }
 
     /// Reads the calls between clusters within the last minute.
-    pub async fn traffic(&self, request: wire::TrafficRequest) -> Result<wire::TrafficResponse, ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.traffic(request).await };
-        self.call(self.timing.response_timeout, request, method).await
+    pub async fn traffic(
+        &self,
+        request: wire::TrafficRequest,
+    ) -> Result<wire::TrafficResponse, ClientError> {
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.traffic(request).await };
+        self.call(self.timing.response_timeout, request, method)
+            .await
     }
 
     /// Adds an empty server as a learner.
@@ -155,7 +191,8 @@ impl AdminClient {
         &self,
         request: &wire::AddMemberRequest,
     ) -> Result<wire::MembersChanged, ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.add_member(request).await };
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.add_member(request).await };
         self.call(MEMBERSHIP_TIMEOUT, request.clone(), method).await
     }
 
@@ -164,8 +201,9 @@ impl AdminClient {
         &self,
         request: &wire::PromoteMemberRequest,
     ) -> Result<wire::MembersChanged, ClientError> {
-        let method =
-            |mut stub: AdminStub<Channel>, request| async move { stub.promote_member(request).await };
+        let method = |mut stub: AdminStub<Channel>, request| async move {
+            stub.promote_member(request).await
+        };
         self.call(MEMBERSHIP_TIMEOUT, *request, method).await
     }
 
@@ -174,7 +212,9 @@ impl AdminClient {
         &self,
         request: &wire::RemoveMemberRequest,
     ) -> Result<wire::MembersChanged, ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.remove_member(request).await };
+        let method = |mut stub: AdminStub<Channel>, request| async move {
+            stub.remove_member(request).await
+        };
         self.call(MEMBERSHIP_TIMEOUT, *request, method).await
     }
 
@@ -183,17 +223,26 @@ impl AdminClient {
         &self,
         request: &wire::TransferLeadershipRequest,
     ) -> Result<wire::MembersChanged, ClientError> {
-        let method =
-            |mut stub: AdminStub<Channel>, request| async move { stub.transfer_leadership(request).await };
+        let method = |mut stub: AdminStub<Channel>, request| async move {
+            stub.transfer_leadership(request).await
+        };
         self.call(MEMBERSHIP_TIMEOUT, *request, method).await
     }
 
     /// Requests a link to the dashboard. Also returns the address of the server that serves it.
-    pub async fn open_dashboard(&self) -> Result<(String, wire::OpenDashboardResponse), ClientError> {
-        let method =
-            |mut stub: AdminStub<Channel>, request| async move { stub.open_dashboard(request).await };
-        let (server, response) =
-            self.call_first(self.timing.response_timeout, wire::OpenDashboardRequest {}, method).await?;
+    pub async fn open_dashboard(
+        &self,
+    ) -> Result<(String, wire::OpenDashboardResponse), ClientError> {
+        let method = |mut stub: AdminStub<Channel>, request| async move {
+            stub.open_dashboard(request).await
+        };
+        let (server, response) = self
+            .call_first(
+                self.timing.response_timeout,
+                wire::OpenDashboardRequest {},
+                method,
+            )
+            .await?;
         Ok((server.address, response))
     }
 
@@ -203,7 +252,8 @@ impl AdminClient {
         cluster: &ClusterId,
         ttl_seconds: u64,
     ) -> Result<CreatedToken, ClientError> {
-        self.create_token_with_domain(cluster, None, ttl_seconds).await
+        self.create_token_with_domain(cluster, None, ttl_seconds)
+            .await
     }
 
     /// Like [`Self::create_token`]. The cluster gets `trust_domain` when it joins.
@@ -214,34 +264,64 @@ impl AdminClient {
         ttl_seconds: u64,
     ) -> Result<CreatedToken, ClientError> {
         let trust_domain = trust_domain.map(ToString::to_string).unwrap_or_default();
-        let request = wire::CreateTokenRequest { cluster: cluster.to_string(), ttl_seconds, trust_domain };
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.create_token(request).await };
-        let response = self.call(self.timing.response_timeout, request, method).await?;
-        Ok(CreatedToken { token: response.token, expires: UnixMillis(response.expires_unix_millis) })
+        let request = wire::CreateTokenRequest {
+            cluster: cluster.to_string(),
+            ttl_seconds,
+            trust_domain,
+        };
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.create_token(request).await };
+        let response = self
+            .call(self.timing.response_timeout, request, method)
+            .await?;
+        Ok(CreatedToken {
+            token: response.token,
+            expires: UnixMillis(response.expires_unix_millis),
+        })
     }
 
     /// Lists the join tokens that can still be used.
     pub async fn tokens(&self) -> Result<wire::ListTokensResponse, ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.list_tokens(request).await };
-        self.call(self.timing.response_timeout, wire::ListTokensRequest {}, method).await
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.list_tokens(request).await };
+        self.call(
+            self.timing.response_timeout,
+            wire::ListTokensRequest {},
+            method,
+        )
+        .await
     }
 
     /// Revokes the join token whose id begins with `id`, and returns its cluster.
     pub async fn revoke_token(&self, id: &str) -> Result<String, ClientError> {
         let request = wire::RevokeTokenRequest { id: id.to_owned() };
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.revoke_token(request).await };
-        Ok(self.call(self.timing.response_timeout, request, method).await?.cluster)
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.revoke_token(request).await };
+        Ok(self
+            .call(self.timing.response_timeout, request, method)
+            .await?
+            .cluster)
     }
 
     /// Reads the part of the catalog that `cluster` may see, or all of it. Tries the next server also if a response
     /// is invalid, because the servers may run different versions.
-    pub async fn catalog(&self, cluster: Option<&ClusterId>) -> Result<CatalogSnapshot, ClientError> {
+    pub async fn catalog(
+        &self,
+        cluster: Option<&ClusterId>,
+    ) -> Result<CatalogSnapshot, ClientError> {
         let as_cluster = &cluster.map(ToString::to_string).unwrap_or_default();
         first_response(&self.servers(), |server| async move {
-            let request = wire::CatalogRequest { as_cluster: as_cluster.clone() };
+            let request = wire::CatalogRequest {
+                as_cluster: as_cluster.clone(),
+            };
             let (mut stub, activity) = self.stub(&server);
-            let response =
-                call(&server, &activity, self.timing.response_timeout, stub.catalog(request)).await?;
+            let response = call(
+                &server,
+                &activity,
+                self.timing.response_timeout,
+                stub.catalog(request),
+            )
+            .await?;
             CatalogSnapshot::try_from(response)
                 .map_err(|error| ClientError::InvalidResponse { server, error })
         })
@@ -252,7 +332,10 @@ impl AdminClient {
 impl TryFrom<wire::CatalogResponse> for CatalogSnapshot {
     type Error = ConvertError;
     fn try_from(from: wire::CatalogResponse) -> Result<Self, ConvertError> {
-        let mut view = FederationView { revision: Revision(from.revision), ..FederationView::default() };
+        let mut view = FederationView {
+            revision: Revision(from.revision),
+            ..FederationView::default()
+        };
         for item in from.items {
             view.upsert(item.try_into()?);
         }
@@ -262,8 +345,15 @@ impl TryFrom<wire::CatalogResponse> for CatalogSnapshot {
             failover_inputs.insert(cluster, Arc::new(inputs));
         }
         let unhealthy = from.health.unwrap_or_default().unhealthy.into_iter();
-        let unhealthy_calls = unhealthy.map(<(ServiceId, CallHealth)>::try_from).collect::<Result<_, _>>()?;
+        let unhealthy_calls = unhealthy
+            .map(<(ServiceId, CallHealth)>::try_from)
+            .collect::<Result<_, _>>()?;
         let leader_time = UnixMillis(from.leader_unix_millis);
-        Ok(Self { view, leader_time, failover_inputs, unhealthy_calls })
+        Ok(Self {
+            view,
+            leader_time,
+            failover_inputs,
+            unhealthy_calls,
+        })
     }
 }

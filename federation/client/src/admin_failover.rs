@@ -14,20 +14,32 @@ impl AdminClient {
         &self,
         request: &wire::StartDrainRequest,
     ) -> Result<wire::DrainResponse, ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.start_drain(request).await };
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.start_drain(request).await };
         self.call(COMMIT_TIMEOUT, request.clone(), method).await
     }
 
     /// Lists the drains of clusters, services and zones.
     pub async fn drains(&self) -> Result<wire::DrainsResponse, ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.drains(request).await };
-        self.call(self.timing().response_timeout, wire::DrainsRequest {}, method).await
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.drains(request).await };
+        self.call(
+            self.timing().response_timeout,
+            wire::DrainsRequest {},
+            method,
+        )
+        .await
     }
 
     /// Reads the calls of each cluster's clients to each service.
-    pub async fn demand(&self, request: wire::DemandRequest) -> Result<wire::DemandResponse, ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.demand(request).await };
-        self.call(self.timing().response_timeout, request, method).await
+    pub async fn demand(
+        &self,
+        request: wire::DemandRequest,
+    ) -> Result<wire::DemandResponse, ClientError> {
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.demand(request).await };
+        self.call(self.timing().response_timeout, request, method)
+            .await
     }
 
     /// Sets the clusters that may serve a global host.
@@ -35,7 +47,8 @@ impl AdminClient {
         &self,
         request: &wire::GrantHostRequest,
     ) -> Result<wire::GrantHostResponse, ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.grant_host(request).await };
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.grant_host(request).await };
         self.call(COMMIT_TIMEOUT, request.clone(), method).await
     }
 }

@@ -36,10 +36,17 @@ impl AdminClient {
         &self,
         mut write: impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<(), StreamError<E>> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.backup(request).await };
-        let started = self.call_first(BACKUP_START_TIMEOUT, wire::BackupRequest {}, method).await;
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.backup(request).await };
+        let started = self
+            .call_first(BACKUP_START_TIMEOUT, wire::BackupRequest {}, method)
+            .await;
         let (server, mut pieces) = started.map_err(StreamError::Client)?;
-        while let Some(piece) = self.next(&server, &mut pieces).await.map_err(StreamError::Client)? {
+        while let Some(piece) = self
+            .next(&server, &mut pieces)
+            .await
+            .map_err(StreamError::Client)?
+        {
             write(&piece.bytes).map_err(StreamError::Callback)?;
         }
         Ok(())
@@ -50,9 +57,14 @@ impl AdminClient {
     /// # Errors
     /// When the call fails.
     pub async fn graph(&self, range: TimeRange) -> Result<Vec<wire::ClusterEdges>, ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.graph(request).await };
-        let request = wire::GraphRequest { range: range.as_str().to_owned() };
-        let (server, mut stream) = self.call_first(self.timing().response_timeout, request, method).await?;
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.graph(request).await };
+        let request = wire::GraphRequest {
+            range: range.as_str().to_owned(),
+        };
+        let (server, mut stream) = self
+            .call_first(self.timing().response_timeout, request, method)
+            .await?;
         let mut clusters = Vec::new();
         while let Some(cluster) = self.next(&server, &mut stream).await? {
             clusters.push(cluster);
@@ -69,8 +81,15 @@ impl AdminClient {
         after: u64,
         mut handle: impl FnMut(wire::AuditRecord) -> Result<(), E>,
     ) -> Result<(), StreamError<E>> {
-        let (server, mut records) = self.audit_stream(after, false).await.map_err(StreamError::Client)?;
-        while let Some(record) = self.next(&server, &mut records).await.map_err(StreamError::Client)? {
+        let (server, mut records) = self
+            .audit_stream(after, false)
+            .await
+            .map_err(StreamError::Client)?;
+        while let Some(record) = self
+            .next(&server, &mut records)
+            .await
+            .map_err(StreamError::Client)?
+        {
             handle(record).map_err(StreamError::Callback)?;
         }
         Ok(())
@@ -93,7 +112,12 @@ impl AdminClient {
             let error = match self.audit_stream(after, true).await {
                 Err(error) if !connected_once => return Err(StreamError::Client(error)),
                 Err(error) => error,
-                Ok((Responder { address: server, .. }, mut records)) => {
+                Ok((
+                    Responder {
+                        address: server, ..
+                    },
+                    mut records,
+                )) => {
                     connected_once = true;
                     loop {
                         match records.message().await {
@@ -111,7 +135,10 @@ impl AdminClient {
             if error.is_final() {
                 return Err(StreamError::Client(error));
             }
-            tracing::debug!(error = error.chain(), "audit stream interrupted, reconnecting");
+            tracing::debug!(
+                error = error.chain(),
+                "audit stream interrupted, reconnecting"
+            );
             backoff.wait().await;
         }
     }
@@ -121,15 +148,30 @@ impl AdminClient {
         after: u64,
         follow: bool,
     ) -> Result<(Responder, Streaming<wire::AuditRecord>), ClientError> {
-        let method = |mut stub: AdminStub<Channel>, request| async move { stub.audit(request).await };
-        self.call_first(self.timing().response_timeout, wire::AuditRequest { after, follow }, method).await
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.audit(request).await };
+        self.call_first(
+            self.timing().response_timeout,
+            wire::AuditRequest { after, follow },
+            method,
+        )
+        .await
     }
 
-    async fn next<T>(&self, server: &Responder, stream: &mut Streaming<T>) -> Result<Option<T>, ClientError> {
+    async fn next<T>(
+        &self,
+        server: &Responder,
+        stream: &mut Streaming<T>,
+    ) -> Result<Option<T>, ClientError> {
         let limit = self.timing().response_timeout;
         match server.activity.timeout(limit, stream.message()).await {
-            Ok(message) => message.map_err(|status| ClientError::from_status(&server.address, status)),
-            Err(_) => Err(ClientError::Timeout { server: server.address.clone(), limit }),
+            Ok(message) => {
+                message.map_err(|status| ClientError::from_status(&server.address, status))
+            }
+            Err(_) => Err(ClientError::Timeout {
+                server: server.address.clone(),
+                limit,
+            }),
         }
     }
 }

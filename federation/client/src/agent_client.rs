@@ -58,7 +58,10 @@ pub struct AppliedRevisions {
 impl AppliedRevisions {
     /// For a cluster without gateways and proxies.
     pub fn without_proxies(view: watch::Receiver<Revision>) -> Self {
-        Self { trust: view.clone(), view }
+        Self {
+            trust: view.clone(),
+            view,
+        }
     }
 }
 
@@ -105,7 +108,11 @@ impl AgentClient {
         publication: watch::Receiver<Arc<Publication>>,
         applied: AppliedRevisions,
     ) -> Result<(Self, AgentHandle), ClientError> {
-        let tls = mutual_tls(config.identity.clone(), config.bundles.clone(), &config.clusterset)?;
+        let tls = mutual_tls(
+            config.identity.clone(),
+            config.bundles.clone(),
+            &config.clusterset,
+        )?;
         let channels = ChannelFactory::tls(tls, config.servers.proxy());
         Ok(Self::with_channels(channels, config, publication, applied))
     }
@@ -128,8 +135,15 @@ impl AgentClient {
             failover_inputs,
             timing,
         } = config;
-        let connector = Connector { servers, channels, timing };
-        let initial_status = WatchStatus { revision: view.revision, ..WatchStatus::default() };
+        let connector = Connector {
+            servers,
+            channels,
+            timing,
+        };
+        let initial_status = WatchStatus {
+            revision: view.revision,
+            ..WatchStatus::default()
+        };
         let (view_sender, view) = watch::channel(Arc::new(view));
         let (watch_sender, watch) = watch::channel(initial_status);
         let (publish_sender, publish) = watch::channel(PublishStatus::default());
@@ -154,8 +168,17 @@ impl AgentClient {
                 version,
                 status: lease_sender,
             },
-            saver: store.map(|store| Saver { store, view: view.clone(), timing, lock: Arc::default() }),
-            watcher: Watcher { connector: connector.clone(), view: view_sender, status: watch_sender },
+            saver: store.map(|store| Saver {
+                store,
+                view: view.clone(),
+                timing,
+                lock: Arc::default(),
+            }),
+            watcher: Watcher {
+                connector: connector.clone(),
+                view: view_sender,
+                status: watch_sender,
+            },
             renewer: Renewer {
                 connector,
                 identity,
@@ -169,24 +192,51 @@ impl AgentClient {
             counts: None,
             is_leader: watch::channel(true).1,
         };
-        (client, AgentHandle { view, watch, publish, lease, renewed, rooms })
+        (
+            client,
+            AgentHandle {
+                view,
+                watch,
+                publish,
+                lease,
+                renewed,
+                rooms,
+            },
+        )
     }
 
     /// Also sends the cluster's measurements to the servers.
     #[must_use]
     pub fn with_measurements(mut self, measurements: mpsc::Receiver<Measurements>) -> Self {
-        let Reporter { connector, publication, .. } = &self.reporter;
+        let Reporter {
+            connector,
+            publication,
+            ..
+        } = &self.reporter;
         let (connector, publication) = (connector.clone(), publication.clone());
-        self.measurer = Some(Measurer { connector, publication, measurements, rooms: self.rooms.clone() });
+        self.measurer = Some(Measurer {
+            connector,
+            publication,
+            measurements,
+            rooms: self.rooms.clone(),
+        });
         self
     }
 
     /// Also counts requests together with the other clusters.
     #[must_use]
     pub fn with_counts(mut self, counts: RequestCounts) -> Self {
-        let Reporter { connector, publication, .. } = &self.reporter;
+        let Reporter {
+            connector,
+            publication,
+            ..
+        } = &self.reporter;
         let (connector, publication) = (connector.clone(), publication.clone());
-        self.counts = Some(CountExchange { connector, publication, counts });
+        self.counts = Some(CountExchange {
+            connector,
+            publication,
+            counts,
+        });
         self
     }
 
@@ -214,10 +264,17 @@ impl AgentClient {
                 });
             };
         }
-        let (mut publisher, mut reporter, mut renewer) = (self.publisher, self.reporter, self.renewer);
-        spawn_for_leader!(publisher, publisher.status.send_replace(PublishStatus::default()));
+        let (mut publisher, mut reporter, mut renewer) =
+            (self.publisher, self.reporter, self.renewer);
+        spawn_for_leader!(
+            publisher,
+            publisher.status.send_replace(PublishStatus::default())
+        );
         tasks.spawn(self.watcher.run());
-        spawn_for_leader!(reporter, reporter.status.send_replace(LeaseStatus::default()));
+        spawn_for_leader!(
+            reporter,
+            reporter.status.send_replace(LeaseStatus::default())
+        );
         spawn_for_leader!(renewer);
         if let Some(mut measurer) = self.measurer {
             spawn_for_leader!(measurer);
@@ -272,7 +329,11 @@ impl Saver {
             let _lock = this.lock.lock().unwrap_or_else(PoisonError::into_inner);
             let view = Arc::clone(&this.view.borrow());
             // Revision zero means that no view was received yet. It must not replace the file.
-            if view.revision == Revision(0) { Ok(()) } else { this.store.save(&view) }
+            if view.revision == Revision(0) {
+                Ok(())
+            } else {
+                this.store.save(&view)
+            }
         })
         .await;
         match result {

@@ -36,9 +36,15 @@ pub(crate) fn mutual_tls(
     bundles: SharedBundles,
     clusterset: &TrustDomain,
 ) -> Result<Arc<ClientConfig>, ClientError> {
-    let authorize = Arc::new(FederationServers { clusterset: Some(clusterset.clone()) });
+    let authorize = Arc::new(FederationServers {
+        clusterset: Some(clusterset.clone()),
+    });
     let server = ServerAuth::Bundles { bundles, authorize };
-    Ok(client_config(ClientTls { identity: Some(identity), server, alpn: alpn() })?)
+    Ok(client_config(ClientTls {
+        identity: Some(identity),
+        server,
+        alpn: alpn(),
+    })?)
 }
 
 /// A channel to one server, which connects on its first call.
@@ -55,7 +61,17 @@ pub(crate) fn channel(
         |name| ServerName::DnsName(name.to_owned()),
     );
     let activity = ChannelActivity::default();
-    (connect_tls_observed(timing.channel, address, proxy, Arc::clone(tls), name, activity.clone()), activity)
+    (
+        connect_tls_observed(
+            timing.channel,
+            address,
+            proxy,
+            Arc::clone(tls),
+            name,
+            activity.clone(),
+        ),
+        activity,
+    )
 }
 
 /// Creates channels to servers: mTLS over TCP, or a simulated network. Cheap to clone.
@@ -67,12 +83,16 @@ type Connect = dyn Fn(&Timing, &str) -> (Channel, ChannelActivity) + Send + Sync
 impl ChannelFactory {
     /// Uses `connect` to create a channel to an address.
     pub fn new(connect: impl Fn(&Timing, &str) -> Channel + Send + Sync + 'static) -> Self {
-        Self(Arc::new(move |timing, address| (connect(timing, address), ChannelActivity::default())))
+        Self(Arc::new(move |timing, address| {
+            (connect(timing, address), ChannelActivity::default())
+        }))
     }
 
     /// Uses mTLS over TCP.
     pub(crate) fn tls(tls: Arc<ClientConfig>, proxy: Option<HttpProxy>) -> Self {
-        Self(Arc::new(move |timing, address| channel(timing, address, proxy.clone(), &tls)))
+        Self(Arc::new(move |timing, address| {
+            channel(timing, address, proxy.clone(), &tls)
+        }))
     }
 
     pub(crate) fn connect(&self, timing: &Timing, address: &str) -> (Channel, ChannelActivity) {
@@ -110,7 +130,10 @@ pub(crate) async fn call<T>(
     match activity.timeout(limit, call).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(ClientError::from_status(server, status)),
-        Err(_) => Err(ClientError::Timeout { server: server.to_owned(), limit }),
+        Err(_) => Err(ClientError::Timeout {
+            server: server.to_owned(),
+            limit,
+        }),
     }
 }
 
@@ -123,15 +146,24 @@ pub(crate) async fn first_response<T, F: Future<Output = Result<T, ClientError>>
     for server in servers {
         match request(server.clone()).await {
             Err(error) if !error.is_final() => {
-                tracing::debug!(server, error = error.chain(), "request failed, trying the next server");
+                tracing::debug!(
+                    server,
+                    error = error.chain(),
+                    "request failed, trying the next server"
+                );
                 // Callers fall back to an earlier call, also while another server is down.
-                last = last.filter(|last| last.is_unimplemented()).or(Some(Box::new(error)));
+                last = last
+                    .filter(|last| last.is_unimplemented())
+                    .or(Some(Box::new(error)));
             }
             response => return response,
         }
     }
     match last {
-        Some(last) => Err(ClientError::Unreachable { tried: servers.to_vec(), last }),
+        Some(last) => Err(ClientError::Unreachable {
+            tried: servers.to_vec(),
+            last,
+        }),
         None => Err(InvalidServers::Empty.into()),
     }
 }
@@ -149,7 +181,12 @@ impl Connector {
     pub(crate) fn connections(&self) -> Connections {
         let (min, max) = self.timing.reconnect_backoff;
         let position = rand::rng().random_range(0..MAX_SERVERS);
-        Connections { connector: self.clone(), backoff: Backoff::new(min, max), position, first: true }
+        Connections {
+            connector: self.clone(),
+            backoff: Backoff::new(min, max),
+            position,
+            first: true,
+        }
     }
 }
 
@@ -173,10 +210,20 @@ impl Connections {
         }
         let servers = self.connector.servers.get();
         // `Servers` is never empty.
-        let server = servers.get(self.position % servers.len().max(1)).cloned().unwrap_or_default();
+        let server = servers
+            .get(self.position % servers.len().max(1))
+            .cloned()
+            .unwrap_or_default();
         self.position = self.position.wrapping_add(1);
-        let (channel, activity) = self.connector.channels.connect(&self.connector.timing, &server);
-        Connection { server, stub: federation_stub(channel), activity }
+        let (channel, activity) = self
+            .connector
+            .channels
+            .connect(&self.connector.timing, &server);
+        Connection {
+            server,
+            stub: federation_stub(channel),
+            activity,
+        }
     }
 }
 

@@ -34,7 +34,12 @@ pub struct RequestCounts {
 
 impl RequestCounts {
     /// Counts a request, unless a limit is reached. See [`ClusterCounts::count`].
-    pub fn count(&self, namespace: &str, limits: &[(Counter, u64, bool)], now: UnixMillis) -> Counted {
+    pub fn count(
+        &self,
+        namespace: &str,
+        limits: &[(Counter, u64, bool)],
+        now: UnixMillis,
+    ) -> Counted {
         let counted = self.lock().count(namespace, limits, now);
         if counted == Counted::Allowed && limits.iter().any(|(.., is_shared)| *is_shared) {
             self.counted.notify_one();
@@ -44,12 +49,15 @@ impl RequestCounts {
 
     /// Connects to the servers if limits for all clusters exist.
     pub fn set_needed(&self, needed: bool) {
-        self.needed.send_if_modified(|last| std::mem::replace(last, needed) != needed);
+        self.needed
+            .send_if_modified(|last| std::mem::replace(last, needed) != needed);
     }
 
     /// Whether the requests to other clusters are known.
     pub fn is_current(&self) -> bool {
-        self.heard_at.borrow().is_some_and(|at| at.elapsed() < LIFETIME)
+        self.heard_at
+            .borrow()
+            .is_some_and(|at| at.elapsed() < LIFETIME)
     }
 
     fn lock(&self) -> MutexGuard<'_, ClusterCounts> {
@@ -80,17 +88,37 @@ impl CountExchange {
         }
     }
 
-    async fn stream(&self, connection: Connection, succeeded: &mut bool) -> Result<Infallible, ClientError> {
-        let Connection { server, mut stub, activity } = connection;
-        let ended = || ClientError::StreamEnded { server: server.clone() };
+    async fn stream(
+        &self,
+        connection: Connection,
+        succeeded: &mut bool,
+    ) -> Result<Infallible, ClientError> {
+        let Connection {
+            server,
+            mut stub,
+            activity,
+        } = connection;
+        let ended = || ClientError::StreamEnded {
+            server: server.clone(),
+        };
         let (sender, requests) = mpsc::channel(1);
         let response = stub.count(ReceiverStream::new(requests));
         self.counts.lock().resend();
         let send = async {
             loop {
-                let counts = self.counts.lock().take_unsent().iter().map(Into::into).collect();
+                let counts = self
+                    .counts
+                    .lock()
+                    .take_unsent()
+                    .iter()
+                    .map(Into::into)
+                    .collect();
                 let instance = self.publication.borrow().registration.instance.to_string();
-                if sender.send(wire::CountRequest { instance, counts }).await.is_err() {
+                if sender
+                    .send(wire::CountRequest { instance, counts })
+                    .await
+                    .is_err()
+                {
                     return ended();
                 }
                 self.counts.counted.notified().await;
@@ -98,12 +126,20 @@ impl CountExchange {
             }
         };
         let receive = async {
-            let mut responses =
-                call(&server, &activity, self.connector.timing.response_timeout, response).await?;
+            let mut responses = call(
+                &server,
+                &activity,
+                self.connector.timing.response_timeout,
+                response,
+            )
+            .await?;
             loop {
                 let next = activity.timeout(LIFETIME, responses.message()).await;
                 let next = next
-                    .map_err(|_| ClientError::Timeout { server: server.clone(), limit: LIFETIME })?
+                    .map_err(|_| ClientError::Timeout {
+                        server: server.clone(),
+                        limit: LIFETIME,
+                    })?
                     .map_err(|status| ClientError::from_status(&server, status))?
                     .ok_or_else(ended)?;
                 if let Ok(counts) = request_counts(next.counts) {

@@ -123,7 +123,10 @@ impl ClientError {
 
     /// Whether all servers would give the same result.
     pub fn is_final(&self) -> bool {
-        matches!(self, Self::Refused { .. } | Self::Trust(_) | Self::Servers(_))
+        matches!(
+            self,
+            Self::Refused { .. } | Self::Trust(_) | Self::Servers(_)
+        )
     }
 
     /// Whether the call failed because a server has an earlier release that lacks it.
@@ -186,7 +189,9 @@ impl ClientError {
 /// Explains the TLS error among these causes. An I/O error contains it, but skips it as its `source`.
 fn explain(mut cause: Option<&(dyn Error + 'static)>) -> Option<String> {
     while let Some(error) = cause {
-        let inner = error.downcast_ref::<std::io::Error>().and_then(|error| error.get_ref());
+        let inner = error
+            .downcast_ref::<std::io::Error>()
+            .and_then(|error| error.get_ref());
         if let Some(tls) = error.downcast_ref().or_else(|| inner?.downcast_ref()) {
             return explain_tls(tls);
         }
@@ -207,8 +212,10 @@ mod tests {
     #[test]
     fn handshake_that_failed_because_of_a_clock_shows_both_times() {
         let time = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-        let error =
-            CertificateError::NotValidYetContext { time: time(1_000_000), not_before: time(1_000_120) };
+        let error = CertificateError::NotValidYetContext {
+            time: time(1_000_000),
+            not_before: time(1_000_120),
+        };
         let io = std::io::Error::other(rustls::Error::InvalidCertificate(error));
         let error = ClientError::from_status("east:7400", Status::from_error(Box::new(io)));
         assert_eq!(

@@ -47,7 +47,11 @@ pub async fn join(
         ca_sha256: *token.ca_sha256(),
         authorize: Arc::new(FederationServers { clusterset: None }),
     };
-    let tls = client_config(ClientTls { identity: None, server, alpn: alpn() })?;
+    let tls = client_config(ClientTls {
+        identity: None,
+        server,
+        alpn: alpn(),
+    })?;
     let (csr, tls) = (&key.csr()?.0, &tls);
     first_response(&servers.get(), |server| async move {
         let request = wire::JoinRequest {
@@ -57,7 +61,13 @@ pub async fn join(
         };
         let (channel, activity) = channel(timing, &server, servers.proxy(), tls);
         let mut stub = federation_stub(channel);
-        let response = call(&server, &activity, timing.response_timeout, stub.join(request)).await?;
+        let response = call(
+            &server,
+            &activity,
+            timing.response_timeout,
+            stub.join(request),
+        )
+        .await?;
         check_response(&server, response, token, key)
     })
     .await
@@ -70,18 +80,30 @@ fn check_response(
     token: &JoinTokenText,
     key: &PrivateKey,
 ) -> Result<JoinedCluster, ClientError> {
-    let violation = |problem| ClientError::Protocol { server: server.to_owned(), problem };
-    let clusterset: TrustDomain =
-        response.clusterset.parse().map_err(|_| violation("the clusterset name is invalid"))?;
+    let violation = |problem| ClientError::Protocol {
+        server: server.to_owned(),
+        problem,
+    };
+    let clusterset: TrustDomain = response
+        .clusterset
+        .parse()
+        .map_err(|_| violation("the clusterset name is invalid"))?;
     let bundle = check_bundle(server, response.bundle, &clusterset)?;
     let is_pinned = |der: &[u8]| Sha256::digest(der).as_slice() == token.ca_sha256();
     if !bundle.authorities.iter().any(|ca| is_pinned(&ca.0)) {
-        return Err(violation("the bundle does not contain the CA of the join token"));
+        return Err(violation(
+            "the bundle does not contain the CA of the join token",
+        ));
     }
     let expected = agent_id(&clusterset, token.cluster());
     let identity = check_certificate(server, response.chain, key, &expected, &bundle)?;
     Servers::new(response.servers.clone())?;
-    Ok(JoinedCluster { identity, bundle, clusterset, servers: response.servers })
+    Ok(JoinedCluster {
+        identity,
+        bundle,
+        clusterset,
+        servers: response.servers,
+    })
 }
 
 /// Converts the bundle of a response and checks that it belongs to the clusterset.
@@ -90,11 +112,17 @@ pub(crate) fn check_bundle(
     bundle: Option<wire::Bundle>,
     clusterset: &TrustDomain,
 ) -> Result<Bundle, ClientError> {
-    let violation = |problem| ClientError::Protocol { server: server.to_owned(), problem };
+    let violation = |problem| ClientError::Protocol {
+        server: server.to_owned(),
+        problem,
+    };
     let bundle: Bundle = bundle
         .ok_or_else(|| violation("the response has no bundle"))?
         .try_into()
-        .map_err(|error| ClientError::InvalidResponse { server: server.to_owned(), error })?;
+        .map_err(|error| ClientError::InvalidResponse {
+            server: server.to_owned(),
+            error,
+        })?;
     if &bundle.trust_domain == clusterset {
         Ok(bundle)
     } else {
@@ -110,14 +138,22 @@ pub(crate) fn check_certificate(
     expected: &SpiffeId,
     bundle: &Bundle,
 ) -> Result<Identity, ClientError> {
-    let invalid = |problem: String| ClientError::InvalidCertificate { server: server.to_owned(), problem };
+    let invalid = |problem: String| ClientError::InvalidCertificate {
+        server: server.to_owned(),
+        problem,
+    };
     let chain = chain.into_iter().map(CertificateDer::from).collect();
     let identity = Identity::new(chain, key).map_err(|error| invalid(error.to_string()))?;
     if identity.id() != expected {
-        return Err(invalid(format!("its SPIFFE ID is {} instead of {expected}", identity.id())));
+        return Err(invalid(format!(
+            "its SPIFFE ID is {} instead of {expected}",
+            identity.id()
+        )));
     }
     let (bundles, _) = BundleSet::from_bundles([bundle]);
-    identity.verify(&bundles, now()).map_err(|error| invalid(error.to_string()))?;
+    identity
+        .verify(&bundles, now())
+        .map_err(|error| invalid(error.to_string()))?;
     Ok(identity)
 }
 

@@ -93,7 +93,11 @@ struct Content {
 impl Store {
     /// Uses the file `path` for this cluster only.
     pub fn new(path: impl Into<PathBuf>, clusterset: TrustDomain, cluster: ClusterId) -> Self {
-        Self { path: path.into(), clusterset, cluster }
+        Self {
+            path: path.into(),
+            clusterset,
+            cluster,
+        }
     }
 
     /// Path of the file.
@@ -103,7 +107,11 @@ impl Store {
 
     /// Replaces the file atomically. Blocks on disk I/O.
     pub fn save(&self, view: &FederationView) -> Result<(), SaveError> {
-        let content = ContentRef { clusterset: &self.clusterset, cluster: &self.cluster, view };
+        let content = ContentRef {
+            clusterset: &self.clusterset,
+            cluster: &self.cluster,
+            view,
+        };
         let body = rmp_serde::to_vec_named(&content)?;
         let mut bytes = Vec::with_capacity(HEADER + body.len());
         bytes.extend_from_slice(MAGIC);
@@ -121,22 +129,39 @@ impl Store {
             Err(error) => return Err(error.into()),
         };
         let path = || self.path.clone();
-        let rest = bytes.strip_prefix(MAGIC).ok_or_else(|| LoadError::UnknownFormat(path()))?;
-        let (version, rest) = rest.split_first().ok_or_else(|| LoadError::Damaged(path()))?;
+        let rest = bytes
+            .strip_prefix(MAGIC)
+            .ok_or_else(|| LoadError::UnknownFormat(path()))?;
+        let (version, rest) = rest
+            .split_first()
+            .ok_or_else(|| LoadError::Damaged(path()))?;
         match *version {
             0 => return Err(LoadError::Damaged(path())),
             1..=VERSION => {}
-            found => return Err(LoadError::UnsupportedVersion { path: path(), found }),
+            found => {
+                return Err(LoadError::UnsupportedVersion {
+                    path: path(),
+                    found,
+                });
+            }
         }
-        let (checksum, body) = rest.split_first_chunk::<32>().ok_or_else(|| LoadError::Damaged(path()))?;
+        let (checksum, body) = rest
+            .split_first_chunk::<32>()
+            .ok_or_else(|| LoadError::Damaged(path()))?;
         if Sha256::digest(body).as_slice() != checksum {
             return Err(LoadError::Damaged(path()));
         }
-        let content: Content =
-            rmp_serde::from_slice(body).map_err(|source| LoadError::Decode { path: path(), source })?;
+        let content: Content = rmp_serde::from_slice(body).map_err(|source| LoadError::Decode {
+            path: path(),
+            source,
+        })?;
         if content.clusterset != self.clusterset || content.cluster != self.cluster {
             let (clusterset, cluster) = (content.clusterset, content.cluster);
-            return Err(LoadError::OtherCluster { path: path(), clusterset, cluster });
+            return Err(LoadError::OtherCluster {
+                path: path(),
+                clusterset,
+                cluster,
+            });
         }
         Ok(Some(content.view))
     }

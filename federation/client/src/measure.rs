@@ -37,10 +37,16 @@ impl Measurer {
         let mut succeeded = false;
         loop {
             let connection = connections.next(std::mem::take(&mut succeeded)).await;
-            let Connection { server, mut stub, activity } = connection;
+            let Connection {
+                server,
+                mut stub,
+                activity,
+            } = connection;
             loop {
                 // The sender is dropped when the agent stops.
-                let Some(measurements) = self.measurements.recv().await else { return };
+                let Some(measurements) = self.measurements.recv().await else {
+                    return;
+                };
                 let request = wire::MeasureRequest {
                     instance: self.publication.borrow().registration.instance.to_string(),
                     measurements: Some((&measurements).into()),
@@ -57,7 +63,10 @@ impl Measurer {
                 };
                 match rooms_from_wire(response.rooms) {
                     Ok(rooms) => {
-                        let received = ReceivedRooms { rooms, received_at: Instant::now() };
+                        let received = ReceivedRooms {
+                            rooms,
+                            received_at: Instant::now(),
+                        };
                         self.rooms.send_replace(Some(Arc::new(received)));
                     }
                     Err(error) => tracing::debug!(server, %error, "ignoring invalid rooms"),

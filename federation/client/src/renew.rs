@@ -49,18 +49,25 @@ impl Renewer {
             // Servers disagree while they are restarted one by one.
             let earliest = Instant::now() + MIN_INTERVAL;
             let has_changes = |lease: &LeaseStatus| {
-                differs(&lease.authorities, &self.bundles.load().ca_ids(&self.clusterset))
-                    || differs(
-                        &self.connector.servers.apply_overrides(servers_since(lease, earliest)),
-                        &self.connector.servers.get(),
-                    )
+                differs(
+                    &lease.authorities,
+                    &self.bundles.load().ca_ids(&self.clusterset),
+                ) || differs(
+                    &self
+                        .connector
+                        .servers
+                        .apply_overrides(servers_since(lease, earliest)),
+                    &self.connector.servers.get(),
+                )
             };
             let changed = async {
                 tokio::time::sleep_until(earliest).await;
                 wait_until(&mut self.lease, has_changes).await;
             };
             // Either reason starts a renewal.
-            let has_changed = tokio::time::timeout(delay_until_renewal(&identity), changed).await.is_ok();
+            let has_changed = tokio::time::timeout(delay_until_renewal(&identity), changed)
+                .await
+                .is_ok();
             // Another server may answer the renewal with other addresses, which would start the next one.
             let reported = Some(servers_since(&self.lease.borrow(), earliest).to_vec())
                 .filter(|all| has_changed && !all.is_empty());
@@ -71,7 +78,10 @@ impl Renewer {
                     self.renewed.send_replace(Some(Arc::new(renewed)));
                 }
                 Err(error) => {
-                    tracing::warn!(error = error.chain(), "cannot renew the agent certificate, will retry");
+                    tracing::warn!(
+                        error = error.chain(),
+                        "cannot renew the agent certificate, will retry"
+                    );
                     backoff.wait().await;
                 }
             }
@@ -90,14 +100,25 @@ impl Renewer {
             let (channel, activity) = self.connector.channels.connect(timing, &server);
             let mut stub = federation_stub(channel);
             let request = wire::RenewRequest { csr: csr.clone() };
-            let response = call(&server, &activity, timing.response_timeout, stub.renew(request)).await?;
+            let response = call(
+                &server,
+                &activity,
+                timing.response_timeout,
+                stub.renew(request),
+            )
+            .await?;
             let bundle = check_bundle(&server, response.bundle, &self.clusterset)?;
             let identity = check_certificate(&server, response.chain, key, old.id(), &bundle)?;
-            Ok(RenewedIdentity { identity, bundle, servers: response.servers })
+            Ok(RenewedIdentity {
+                identity,
+                bundle,
+                servers: response.servers,
+            })
         })
         .await?;
         renewed.servers = servers.unwrap_or(renewed.servers);
-        self.bundles.set(BundleSet::from_bundles([&renewed.bundle]).0);
+        self.bundles
+            .set(BundleSet::from_bundles([&renewed.bundle]).0);
         self.identity.set(renewed.identity.clone());
         self.connector.servers.set(renewed.servers.clone())?;
         Ok(renewed)
@@ -107,7 +128,8 @@ impl Renewer {
 /// The servers that a working stream has reported since `earliest`. An older list can name servers that are gone, and would replace the
 /// only list that works.
 fn servers_since(lease: &LeaseStatus, earliest: Instant) -> &[String] {
-    let is_current = lease.problem.is_none() && lease.last_message_at.is_some_and(|at| at >= earliest);
+    let is_current =
+        lease.problem.is_none() && lease.last_message_at.is_some_and(|at| at >= earliest);
     if is_current { &lease.servers } else { &[] }
 }
 
@@ -119,8 +141,12 @@ fn differs<T: PartialEq>(reported: &[T], known: &[T]) -> bool {
 /// Up to 10 % earlier than half of the lifetime, so that agents that joined together do not renew together. At least
 /// one second, in case a server issues certificates that are due for renewal already.
 fn delay_until_renewal(identity: &Identity) -> Duration {
-    let left = identity.renew_at().duration_since(SystemTime::now()).unwrap_or(Duration::ZERO);
-    left.mul_f64(rand::rng().random_range(0.9..=1.0)).max(Duration::from_secs(1))
+    let left = identity
+        .renew_at()
+        .duration_since(SystemTime::now())
+        .unwrap_or(Duration::ZERO);
+    left.mul_f64(rand::rng().random_range(0.9..=1.0))
+        .max(Duration::from_secs(1))
 }
 
 #[cfg(test)]
@@ -137,7 +163,10 @@ mod tests {
         };
         assert_eq!(servers_since(&lease, now), ["a:1"]);
         assert!(servers_since(&lease, now + MIN_INTERVAL).is_empty());
-        let interrupted = LeaseStatus { problem: Some("connection refused".to_owned()), ..lease };
+        let interrupted = LeaseStatus {
+            problem: Some("connection refused".to_owned()),
+            ..lease
+        };
         assert!(servers_since(&interrupted, now).is_empty());
     }
 }

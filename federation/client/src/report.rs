@@ -80,12 +80,26 @@ impl Reporter {
     }
 
     /// Renews the lease once, and returns the stream that answered.
-    async fn renew(&self, current: Option<ReportStream>, connections: &mut Connections) -> ReportStream {
+    async fn renew(
+        &self,
+        current: Option<ReportStream>,
+        connections: &mut Connections,
+    ) -> ReportStream {
         let mut succeeded = current.is_some();
-        let mut attempts: FuturesUnordered<_> =
-            current.into_iter().map(|stream| self.send(stream).boxed()).collect();
-        let patience = self.connector.timing.report_interval.max(self.connector.timing.response_timeout / 2);
-        let mut next_attempt_at = if succeeded { Instant::now() + patience } else { Instant::now() };
+        let mut attempts: FuturesUnordered<_> = current
+            .into_iter()
+            .map(|stream| self.send(stream).boxed())
+            .collect();
+        let patience = self
+            .connector
+            .timing
+            .report_interval
+            .max(self.connector.timing.response_timeout / 2);
+        let mut next_attempt_at = if succeeded {
+            Instant::now() + patience
+        } else {
+            Instant::now()
+        };
         loop {
             let next_connection = async {
                 sleep_until(next_attempt_at).await;
@@ -112,15 +126,42 @@ impl Reporter {
 
     /// Opens a stream with a first report.
     async fn open(&self, mut connection: Connection) -> Result<ReportStream, ClientError> {
-        let Connection { server, stub, activity } = &mut connection;
+        let Connection {
+            server,
+            stub,
+            activity,
+        } = &mut connection;
         let (requests, receiver) = mpsc::channel(1);
         let (mut failover_inputs, sent_at) = (self.failover_inputs.clone(), Instant::now());
         let outlook = Some(failover_inputs.borrow_and_update().as_ref().into());
-        let first = wire::ReportRequest { outlook, ..self.report() };
+        let first = wire::ReportRequest {
+            outlook,
+            ..self.report()
+        };
         let limit = self.response_timeout(&first);
-        requests.try_send(first).map_err(|_| ClientError::StreamEnded { server: server.clone() })?;
-        let responses = call(server, activity, limit, stub.report(ReceiverStream::new(receiver))).await?;
-        self.receive(ReportStream { connection, requests, responses, failover_inputs, sent_at }, limit).await
+        requests
+            .try_send(first)
+            .map_err(|_| ClientError::StreamEnded {
+                server: server.clone(),
+            })?;
+        let responses = call(
+            server,
+            activity,
+            limit,
+            stub.report(ReceiverStream::new(receiver)),
+        )
+        .await?;
+        self.receive(
+            ReportStream {
+                connection,
+                requests,
+                responses,
+                failover_inputs,
+                sent_at,
+            },
+            limit,
+        )
+        .await
     }
 
     async fn send(&self, mut stream: ReportStream) -> Result<ReportStream, ClientError> {
@@ -130,20 +171,33 @@ impl Reporter {
             report.outlook = Some(stream.failover_inputs.borrow_and_update().as_ref().into());
         }
         let limit = self.response_timeout(&report);
-        let ended = |_| ClientError::StreamEnded { server: stream.connection.server.clone() };
+        let ended = |_| ClientError::StreamEnded {
+            server: stream.connection.server.clone(),
+        };
         stream.requests.try_send(report).map_err(ended)?;
         stream.sent_at = Instant::now();
         self.receive(stream, limit).await
     }
 
-    async fn receive(&self, mut stream: ReportStream, limit: Duration) -> Result<ReportStream, ClientError> {
-        let Connection { server, activity, .. } = &stream.connection;
+    async fn receive(
+        &self,
+        mut stream: ReportStream,
+        limit: Duration,
+    ) -> Result<ReportStream, ClientError> {
+        let Connection {
+            server, activity, ..
+        } = &stream.connection;
         let response = activity
             .timeout(limit, stream.responses.message())
             .await
-            .map_err(|_| ClientError::Timeout { server: server.clone(), limit })?
+            .map_err(|_| ClientError::Timeout {
+                server: server.clone(),
+                limit,
+            })?
             .map_err(|status| ClientError::from_status(server, status))?
-            .ok_or_else(|| ClientError::StreamEnded { server: server.clone() })?;
+            .ok_or_else(|| ClientError::StreamEnded {
+                server: server.clone(),
+            })?;
         self.status.send_replace(LeaseStatus {
             until: Some(UnixMillis(response.lease_until_unix_millis)),
             last_message_at: Some(Instant::now()),
@@ -168,7 +222,11 @@ impl Reporter {
         // therefore applied everything that the watch has received.
         let latest = self.view.borrow().revision;
         let received = self.watch.borrow().revision;
-        let applied = if applied == latest { received.max(applied) } else { applied };
+        let applied = if applied == latest {
+            received.max(applied)
+        } else {
+            applied
+        };
         wire::ReportRequest {
             instance: self.publication.borrow().registration.instance.to_string(),
             applied_revision: applied.0,

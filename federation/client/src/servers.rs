@@ -38,12 +38,23 @@ impl Servers {
     /// Validates a list. Spaces around addresses and empty entries are ignored.
     pub fn new(addresses: Vec<String>) -> Result<Self, InvalidServers> {
         let list = Arc::new(ArcSwap::from_pointee(validate(&addresses)?));
-        Ok(Self { list, overrides: Arc::default(), proxy: None })
+        Ok(Self {
+            list,
+            overrides: Arc::default(),
+            proxy: None,
+        })
     }
 
     /// Replaces each key of `overrides` with its value, in this list and in all later lists.
-    pub fn with_overrides(mut self, overrides: BTreeMap<String, String>) -> Result<Self, InvalidServers> {
-        if let Some(invalid) = overrides.keys().chain(overrides.values()).find(|it| !is_host_port(it)) {
+    pub fn with_overrides(
+        mut self,
+        overrides: BTreeMap<String, String>,
+    ) -> Result<Self, InvalidServers> {
+        if let Some(invalid) = overrides
+            .keys()
+            .chain(overrides.values())
+            .find(|it| !is_host_port(it))
+        {
             return Err(InvalidServers::Address(invalid.clone()));
         }
         self.overrides = Arc::new(overrides);
@@ -63,12 +74,16 @@ impl Servers {
 
     /// The addresses to dial for the `advertised` addresses.
     pub(crate) fn apply_overrides(&self, advertised: &[String]) -> Vec<String> {
-        advertised.iter().map(|address| self.overrides.get(address).unwrap_or(address).clone()).collect()
+        advertised
+            .iter()
+            .map(|address| self.overrides.get(address).unwrap_or(address).clone())
+            .collect()
     }
 
     /// Replaces the list for all clones. An invalid list changes nothing.
     pub fn set(&self, addresses: Vec<String>) -> Result<(), InvalidServers> {
-        self.list.store(Arc::new(self.apply_overrides(&validate(&addresses)?)));
+        self.list
+            .store(Arc::new(self.apply_overrides(&validate(&addresses)?)));
         Ok(())
     }
 
@@ -79,8 +94,11 @@ impl Servers {
 }
 
 fn validate(addresses: &[String]) -> Result<Vec<String>, InvalidServers> {
-    let addresses: Vec<&str> =
-        addresses.iter().map(|address| address.trim()).filter(|address| !address.is_empty()).collect();
+    let addresses: Vec<&str> = addresses
+        .iter()
+        .map(|address| address.trim())
+        .filter(|address| !address.is_empty())
+        .collect();
     if addresses.is_empty() {
         return Err(InvalidServers::Empty);
     }
@@ -88,7 +106,9 @@ fn validate(addresses: &[String]) -> Result<Vec<String>, InvalidServers> {
         return Err(InvalidServers::TooMany(addresses.len()));
     }
     match addresses.iter().find(|address| !is_host_port(address)) {
-        Some(invalid) => Err(InvalidServers::Address(invalid.chars().take(MAX_HOST_PORT).collect())),
+        Some(invalid) => Err(InvalidServers::Address(
+            invalid.chars().take(MAX_HOST_PORT).collect(),
+        )),
         None => Ok(addresses.into_iter().map(str::to_owned).collect()),
     }
 }
@@ -100,14 +120,35 @@ mod tests {
     #[test]
     fn server_list_needs_valid_addresses() {
         let list = |all: &[&str]| Servers::new(all.iter().map(|a| (*a).to_owned()).collect());
-        assert!(list(&["a:1", "127.0.0.1:7400", "[::1]:7400", "server-0.isthmus.svc:7400"]).is_ok());
+        assert!(
+            list(&[
+                "a:1",
+                "127.0.0.1:7400",
+                "[::1]:7400",
+                "server-0.isthmus.svc:7400"
+            ])
+            .is_ok()
+        );
         assert_eq!(*list(&["a:1", " b:2 ", ""]).unwrap().get(), ["a:1", "b:2"]);
         assert_eq!(list(&[""]).unwrap_err(), InvalidServers::Empty);
-        assert_eq!(list(&["a:1"; MAX_SERVERS + 1]).unwrap_err(), InvalidServers::TooMany(MAX_SERVERS + 1));
-        for invalid in
-            ["a", "a:", ":1", "a:0", "a:65536", "http://a:1", "a b:1", &format!("{}:1", "a".repeat(300))]
-        {
-            assert!(matches!(list(&["a:1", invalid]), Err(InvalidServers::Address(_))), "{invalid}");
+        assert_eq!(
+            list(&["a:1"; MAX_SERVERS + 1]).unwrap_err(),
+            InvalidServers::TooMany(MAX_SERVERS + 1)
+        );
+        for invalid in [
+            "a",
+            "a:",
+            ":1",
+            "a:0",
+            "a:65536",
+            "http://a:1",
+            "a b:1",
+            &format!("{}:1", "a".repeat(300)),
+        ] {
+            assert!(
+                matches!(list(&["a:1", invalid]), Err(InvalidServers::Address(_))),
+                "{invalid}"
+            );
         }
     }
 
@@ -119,7 +160,9 @@ mod tests {
         };
         let servers = with("local:2").unwrap();
         assert_eq!(*servers.get(), ["local:2"]);
-        servers.set(vec!["b:1".to_owned(), "lb:1".to_owned()]).unwrap();
+        servers
+            .set(vec!["b:1".to_owned(), "lb:1".to_owned()])
+            .unwrap();
         assert_eq!(*servers.get(), ["b:1", "local:2"]);
         with("local").unwrap_err();
     }

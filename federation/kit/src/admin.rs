@@ -41,7 +41,12 @@ impl AdminServer {
         let listener = bind::tcp(address).await?;
         let local = bind::bound(&listener, address)?;
         let router = Router::new().route("/livez", get(async || "ok\n"));
-        Ok(Self { listener, local, readiness, router })
+        Ok(Self {
+            listener,
+            local,
+            readiness,
+            router,
+        })
     }
 
     /// The address it listens on.
@@ -54,7 +59,11 @@ impl AdminServer {
     #[must_use]
     pub fn metrics(self, registry: Registry) -> Self {
         let registry = Arc::new(registry);
-        self.merge(Router::new().route("/metrics", get(metrics)).with_state(registry))
+        self.merge(
+            Router::new()
+                .route("/metrics", get(metrics))
+                .with_state(registry),
+        )
     }
 
     /// Serves `text` as `/config`. The caller must remove secrets.
@@ -84,8 +93,13 @@ impl AdminServer {
     /// Serves until the drain is complete. Does not delay the drain itself.
     pub async fn run(self, drain: DrainWatcher) {
         let drain = drain.into_observer();
-        let ready = Router::new().route("/readyz", get(readyz)).with_state((self.readiness, drain.clone()));
-        let router = self.router.merge(ready).layer(from_fn_with_state(self.local, local_only::check));
+        let ready = Router::new()
+            .route("/readyz", get(readyz))
+            .with_state((self.readiness, drain.clone()));
+        let router = self
+            .router
+            .merge(ready)
+            .layer(from_fn_with_state(self.local, local_only::check));
         let service = router.into_make_service_with_connect_info::<SocketAddr>();
         let served = axum::serve(self.listener, service).with_graceful_shutdown({
             let drain = drain.clone();
@@ -112,7 +126,10 @@ async fn readyz(State((readiness, drain)): State<(Readiness, DrainObserver)>) ->
     if pending.is_empty() {
         return "ready\n".into_response();
     }
-    let waiting: String = pending.iter().map(|condition| format!("waiting for {condition}\n")).collect();
+    let waiting: String = pending
+        .iter()
+        .map(|condition| format!("waiting for {condition}\n"))
+        .collect();
     (StatusCode::SERVICE_UNAVAILABLE, waiting).into_response()
 }
 
@@ -133,22 +150,34 @@ mod tests {
     use crate::{build_info, drain};
 
     async fn page(address: SocketAddr, path: &str) -> (u16, String) {
-        let response = reqwest::get(format!("http://{address}{path}")).await.unwrap();
+        let response = reqwest::get(format!("http://{address}{path}"))
+            .await
+            .unwrap();
         (response.status().as_u16(), response.text().await.unwrap())
     }
 
     #[tokio::test]
     async fn pod_cannot_read_the_routes_and_policies_of_other_namespaces() {
-        let server = AdminServer::bind("127.0.0.1:0".parse().unwrap(), Readiness::new()).await.unwrap();
+        let server = AdminServer::bind("127.0.0.1:0".parse().unwrap(), Readiness::new())
+            .await
+            .unwrap();
         let routes = Router::new().route("/routes/{name}", get(async || "private"));
-        let server = server.metrics(Registry::default()).config("private").merge(routes);
+        let server = server
+            .metrics(Registry::default())
+            .config("private")
+            .merge(routes);
         let address = server.local_addr();
         let (_trigger, watcher) = drain::channel();
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(server.run(watcher));
         let get = async |source: [u8; 4], host: &str, path: &str| {
-            let client = reqwest::Client::builder().no_proxy().local_address(std::net::IpAddr::from(source));
-            let request = client.build().unwrap().get(format!("http://{address}{path}"));
+            let client = reqwest::Client::builder()
+                .no_proxy()
+                .local_address(std::net::IpAddr::from(source));
+            let request = client
+                .build()
+                .unwrap()
+                .get(format!("http://{address}{path}"));
             let response = request.header(header::HOST, host).send().await.unwrap();
             (response.status().as_u16(), response.text().await.unwrap())
         };
@@ -161,9 +190,15 @@ mod tests {
         for path in ["/config", "/routes/web"] {
             let (status, text) = get(remote, "localhost", path).await;
             let command = format!("port-forward POD {}", address.port());
-            assert!(status == 403 && text.contains(&command), "{path}: {status} {text}");
+            assert!(
+                status == 403 && text.contains(&command),
+                "{path}: {status} {text}"
+            );
             assert_eq!(get(local, "rebound.example", path).await.0, 421);
-            assert_eq!(get(local, "localhost:8080", path).await, (200, "private".to_owned()));
+            assert_eq!(
+                get(local, "localhost:8080", path).await,
+                (200, "private".to_owned())
+            );
         }
     }
 
@@ -185,16 +220,30 @@ mod tests {
         let served = tokio::spawn(server.run(watcher));
 
         assert_eq!(page(address, "/livez").await, (200, "ok\n".to_owned()));
-        assert_eq!(page(address, "/readyz").await, (503, "waiting for a snapshot\n".to_owned()));
+        assert_eq!(
+            page(address, "/readyz").await,
+            (503, "waiting for a snapshot\n".to_owned())
+        );
         drop(gate);
         assert_eq!(page(address, "/readyz").await, (200, "ready\n".to_owned()));
         assert_eq!(page(address, "/config").await, (200, "id = 1\n".to_owned()));
-        assert_eq!(page(address, "/status").await, (200, "{\"revision\":7}".to_owned()));
-        assert!(page(address, "/metrics").await.1.contains("isthmus_build_info{component=\"sample\""));
+        assert_eq!(
+            page(address, "/status").await,
+            (200, "{\"revision\":7}".to_owned())
+        );
+        assert!(
+            page(address, "/metrics")
+                .await
+                .1
+                .contains("isthmus_build_info{component=\"sample\"")
+        );
 
         let draining = tokio::spawn(trigger.drain(Duration::from_secs(60)));
         work.wait().await;
-        assert_eq!(page(address, "/readyz").await, (503, "draining\n".to_owned()));
+        assert_eq!(
+            page(address, "/readyz").await,
+            (503, "draining\n".to_owned())
+        );
         drop(work);
         draining.await.unwrap();
         served.await.unwrap();

@@ -18,7 +18,11 @@ impl Backoff {
     #[must_use]
     pub fn new(min: Duration, max: Duration) -> Self {
         let min = min.max(Duration::from_millis(1));
-        Self { min, max: max.max(min), ceiling: min }
+        Self {
+            min,
+            max: max.max(min),
+            ceiling: min,
+        }
     }
 
     /// Returns the next delay and doubles the ceiling.
@@ -49,7 +53,10 @@ mod tests {
         let mut backoff = Backoff::new(min, max);
         for ceiling in [100, 200, 400, 800, 1000, 1000].map(Duration::from_millis) {
             let delay = backoff.next_delay();
-            assert!(delay >= ceiling / 2 && delay <= ceiling, "{delay:?} for a ceiling of {ceiling:?}");
+            assert!(
+                delay >= ceiling / 2 && delay <= ceiling,
+                "{delay:?} for a ceiling of {ceiling:?}"
+            );
         }
         backoff.reset();
         assert!(backoff.next_delay() <= min);

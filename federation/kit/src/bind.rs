@@ -26,16 +26,20 @@ impl BindError {
             io::ErrorKind::PermissionDenied => " (permission denied for this user)",
             _ => "",
         };
-        Self { address: address.to_string(), hint, source }
+        Self {
+            address: address.to_string(),
+            hint,
+            source,
+        }
     }
 
     /// 69 if the address is in use, not available or not permitted, otherwise 74.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self.source.kind() {
-            io::ErrorKind::AddrInUse | io::ErrorKind::AddrNotAvailable | io::ErrorKind::PermissionDenied => {
-                Exit::Unavailable
-            }
+            io::ErrorKind::AddrInUse
+            | io::ErrorKind::AddrNotAvailable
+            | io::ErrorKind::PermissionDenied => Exit::Unavailable,
             _ => Exit::Io,
         }
     }
@@ -52,12 +56,16 @@ impl BindError {
 /// # Errors
 /// When the address is in use, not available or not permitted.
 pub async fn tcp(address: SocketAddr) -> Result<TcpListener, BindError> {
-    TcpListener::bind(address).await.map_err(|source| BindError::new(address, source))
+    TcpListener::bind(address)
+        .await
+        .map_err(|source| BindError::new(address, source))
 }
 
 /// The address of `listener`. It contains the assigned port if `wanted` had port 0.
 pub(crate) fn bound(listener: &TcpListener, wanted: SocketAddr) -> Result<SocketAddr, BindError> {
-    listener.local_addr().map_err(|source| BindError::new(wanted, source))
+    listener
+        .local_addr()
+        .map_err(|source| BindError::new(wanted, source))
 }
 
 #[cfg(test)]
@@ -69,6 +77,11 @@ mod tests {
         let listener = tcp("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let error = tcp(listener.local_addr().unwrap()).await.unwrap_err();
         assert_eq!(error.exit(), Exit::Unavailable);
-        assert!(error.to_string().ends_with("(another process uses this address)"), "{error}");
+        assert!(
+            error
+                .to_string()
+                .ends_with("(another process uses this address)"),
+            "{error}"
+        );
     }
 }

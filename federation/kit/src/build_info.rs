@@ -14,14 +14,25 @@ pub const COMMIT: Option<&str> = option_env!("ISTHMUS_COMMIT");
 /// Returns `0.1.0` or `0.1.0 (abc1234)`, for `--version` and the first log line.
 #[must_use]
 pub fn version() -> &'static str {
-    static TEXT: LazyLock<String> =
-        LazyLock::new(|| COMMIT.map_or_else(|| VERSION.to_owned(), |commit| format!("{VERSION} ({commit})")));
+    static TEXT: LazyLock<String> = LazyLock::new(|| {
+        COMMIT.map_or_else(
+            || VERSION.to_owned(),
+            |commit| format!("{VERSION} ({commit})"),
+        )
+    });
     &TEXT
 }
 
 /// Registers `isthmus_build_info{component, version, commit} 1`.
 pub fn register(registry: &mut Registry, component: &'static str) {
-    let labels =
-        vec![("component", component), ("version", VERSION), ("commit", COMMIT.unwrap_or("unknown"))];
-    registry.register("isthmus_build", "Version of the running binary", Info::new(labels));
+    let labels = vec![
+        ("component", component),
+        ("version", VERSION),
+        ("commit", COMMIT.unwrap_or("unknown")),
+    ];
+    registry.register(
+        "isthmus_build",
+        "Version of the running binary",
+        Info::new(labels),
+    );
 }

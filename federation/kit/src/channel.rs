@@ -44,14 +44,24 @@ mod tests {
     #[test]
     fn work_runs_only_while_the_condition_holds() {
         let (sender, mut state) = watch::channel(false);
-        assert_eq!(run_while(&mut state, |on| *on, async {}).now_or_never(), None);
+        assert_eq!(
+            run_while(&mut state, |on| *on, async {}).now_or_never(),
+            None
+        );
         sender.send_replace(true);
-        let mut endless = Box::pin(run_while(&mut state, |on| *on, std::future::pending::<()>()));
+        let mut endless = Box::pin(run_while(
+            &mut state,
+            |on| *on,
+            std::future::pending::<()>(),
+        ));
         assert_eq!(endless.as_mut().now_or_never(), None);
         sender.send_replace(false);
         assert_eq!(endless.now_or_never(), Some(None));
         sender.send_replace(true);
         drop(sender);
-        assert_eq!(run_while(&mut state, |on| *on, async { 7 }).now_or_never(), Some(Some(7)));
+        assert_eq!(
+            run_while(&mut state, |on| *on, async { 7 }).now_or_never(),
+            Some(Some(7))
+        );
     }
 }

@@ -42,7 +42,11 @@ pub enum ConfigError {
 impl ConfigError {
     /// Reports a rule that is checked after parsing, with the key whose value violates it.
     pub fn invalid(path: &Path, key: impl Into<String>, problem: impl Into<String>) -> Self {
-        Self::Invalid { path: path.to_owned(), location: Location::key(key), problem: problem.into() }
+        Self::Invalid {
+            path: path.to_owned(),
+            location: Location::key(key),
+            problem: problem.into(),
+        }
     }
 }
 
@@ -53,7 +57,9 @@ impl ConfigError {
 /// See [`ConfigError`].
 pub fn load<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
     let bytes = files::read_bounded(path, MAX_BYTES).map_err(ConfigError::File)?;
-    let text = String::from_utf8(bytes).map_err(|_| ConfigError::NotText { path: path.to_owned() })?;
+    let text = String::from_utf8(bytes).map_err(|_| ConfigError::NotText {
+        path: path.to_owned(),
+    })?;
     parse(path, &text)
 }
 
@@ -64,7 +70,9 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
 pub fn parse<T: DeserializeOwned>(path: &Path, text: &str) -> Result<T, ConfigError> {
     toml::from_str(text).map_err(|error| ConfigError::Invalid {
         path: path.to_owned(),
-        location: error.span().map_or_else(Location::unknown, |span| Location::at(text, span.start)),
+        location: error
+            .span()
+            .map_or_else(Location::unknown, |span| Location::at(text, span.start)),
         problem: error.message().lines().collect::<Vec<_>>().join("; "),
     })
 }

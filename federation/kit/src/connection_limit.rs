@@ -18,7 +18,9 @@ pub struct Source(IpAddr);
 impl From<SocketAddr> for Source {
     fn from(peer: SocketAddr) -> Self {
         match peer.ip().to_canonical() {
-            IpAddr::V6(address) => Self(Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into()),
+            IpAddr::V6(address) => {
+                Self(Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into())
+            }
             v4 @ IpAddr::V4(_) => Self(v4),
         }
     }
@@ -60,7 +62,10 @@ impl<O: Ord + Clone> ConnectionLimit<O> {
     /// Admits at most `max` connections at the same time.
     #[must_use]
     pub fn new(max: usize) -> Self {
-        Self { max, pool: Arc::default() }
+        Self {
+            max,
+            pool: Arc::default(),
+        }
     }
 
     /// Admits an idle connection. `None` if the limit is reached and no connection can be evicted.
@@ -72,7 +77,11 @@ impl<O: Ord + Clone> ConnectionLimit<O> {
             entry.evicted.cancel();
         }
         let entry = Entry::default();
-        Some(Slot { limit: self.clone(), id: pool.insert(owner, entry.clone()), entry })
+        Some(Slot {
+            limit: self.clone(),
+            id: pool.insert(owner, entry.clone()),
+            entry,
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, FairPool<O, Entry>> {
@@ -82,7 +91,10 @@ impl<O: Ord + Clone> ConnectionLimit<O> {
 
 fn select_victim<O: Ord + Clone>(pool: &FairPool<O, Entry>, new_owner: &O) -> Option<EntryId> {
     let largest = pool.largest_owner()?;
-    if let Some((idle, _)) = pool.owned_by(largest).find(|(_, entry)| entry.activity.is_idle()) {
+    if let Some((idle, _)) = pool
+        .owned_by(largest)
+        .find(|(_, entry)| entry.activity.is_idle())
+    {
         return Some(idle);
     }
     // With a difference of one, two owners would evict each other in turns.
@@ -95,7 +107,9 @@ fn select_victim<O: Ord + Clone>(pool: &FairPool<O, Entry>, new_owner: &O) -> Op
 impl Activity {
     /// Marks the connection as busy. Has no effect during [`Self::wait_idle`].
     pub fn begin(&self) -> BusyGuard {
-        BusyGuard { _lock: Arc::clone(&self.0).try_read_owned().ok() }
+        BusyGuard {
+            _lock: Arc::clone(&self.0).try_read_owned().ok(),
+        }
     }
 
     /// Waits until the present guards are dropped. Later guards do not extend the wait.
@@ -142,7 +156,12 @@ mod tests {
         };
         let slots: Vec<_> = connections.chars().map(open).collect();
         let is_admitted = limit.admit(new_owner).is_some();
-        (is_admitted, slots.iter().position(|(_, slot)| slot.evicted().now_or_never().is_some()))
+        (
+            is_admitted,
+            slots
+                .iter()
+                .position(|(_, slot)| slot.evicted().now_or_never().is_some()),
+        )
     }
 
     #[test]
@@ -158,7 +177,11 @@ mod tests {
             ("ABCD", 'e', None),
         ] {
             let expected = (evicted.is_some(), evicted);
-            assert_eq!(admit_at_limit(connections, new_owner), expected, "{connections}, {new_owner}");
+            assert_eq!(
+                admit_at_limit(connections, new_owner),
+                expected,
+                "{connections}, {new_owner}"
+            );
         }
     }
 
@@ -175,9 +198,15 @@ mod tests {
     #[test]
     fn source_is_an_ipv4_address_or_an_ipv6_prefix() {
         let source = |address: &str| Source::from(address.parse::<SocketAddr>().unwrap());
-        assert_eq!(source("[2001:db8::1]:1"), source("[2001:db8::ffff:0:0:2]:2"));
+        assert_eq!(
+            source("[2001:db8::1]:1"),
+            source("[2001:db8::ffff:0:0:2]:2")
+        );
         assert_ne!(source("[2001:db8::1]:1"), source("[2001:db8:0:1::1]:1"));
         assert_eq!(source("[::ffff:192.0.2.1]:1"), source("192.0.2.1:2"));
-        assert_ne!(source("[::ffff:192.0.2.1]:1"), source("[::ffff:192.0.2.2]:1"));
+        assert_ne!(
+            source("[::ffff:192.0.2.1]:1"),
+            source("[::ffff:192.0.2.2]:1")
+        );
     }
 }

@@ -100,7 +100,15 @@ impl Process {
     #[must_use]
     pub fn new(name: &'static str) -> (DrainTrigger, Self) {
         let (trigger, drain) = drain::channel();
-        (trigger, Self { name, tasks: Tasks::new(), drain, readiness: Readiness::new() })
+        (
+            trigger,
+            Self {
+                name,
+                tasks: Tasks::new(),
+                drain,
+                readiness: Readiness::new(),
+            },
+        )
     }
 }
 
@@ -134,20 +142,32 @@ impl Daemon {
         E: Into<Failure>,
         S: AsyncFnOnce(C, &Process) -> Result<(), Failure>,
     {
-        let Some(args) = self.parse(args)? else { return Ok(()) };
+        let Some(args) = self.parse(args)? else {
+            return Ok(());
+        };
         let Some(file) = args.config.as_deref() else {
-            return Err(Failure::new(Exit::Usage, "--config FILE is required (see --help)"));
+            return Err(Failure::new(
+                Exit::Usage,
+                "--config FILE is required (see --help)",
+            ));
         };
         let config = load(file).map_err(Into::into)?;
         if args.check_config {
             // A closed pipe is no failure; `println!` would panic.
-            let _ = writeln!(std::io::stdout(), "{}: {} is valid", self.name, file.display());
+            let _ = writeln!(
+                std::io::stdout(),
+                "{}: {} is valid",
+                self.name,
+                file.display()
+            );
             return Ok(());
         }
         telemetry::init(&args.log).or_exit(Exit::Internal)?;
         raise_file_limit();
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().enable_all().build().or_exit(Exit::Internal)?;
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .enable_all()
+            .build()
+            .or_exit(Exit::Internal)?;
         let result = runtime.block_on(self.run_until_stopped(
             config,
             start,
@@ -171,11 +191,17 @@ impl Daemon {
             .version(build_info::version());
         let matches = command.clone().try_get_matches_from(args);
         match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
-            Ok(CommandLine { command: Some(Command::Completions { shell }), .. }) => {
+            Ok(CommandLine {
+                command: Some(Command::Completions { shell }),
+                ..
+            }) => {
                 clap_complete::generate(shell, &mut command, self.name, &mut std::io::stdout());
                 Ok(None)
             }
-            Ok(CommandLine { daemon, command: None }) => Ok(Some(daemon)),
+            Ok(CommandLine {
+                daemon,
+                command: None,
+            }) => Ok(Some(daemon)),
             Err(output) if !output.use_stderr() => {
                 // A closed pipe, as in `--help | head`, is not an error.
                 let _ = output.print();
@@ -189,7 +215,12 @@ impl Daemon {
         }
     }
 
-    async fn run_until_stopped<C, S>(self, config: C, start: S, deadline: Duration) -> Result<(), Failure>
+    async fn run_until_stopped<C, S>(
+        self,
+        config: C,
+        start: S,
+        deadline: Duration,
+    ) -> Result<(), Failure>
     where
         S: AsyncFnOnce(C, &Process) -> Result<(), Failure>,
     {
@@ -197,7 +228,11 @@ impl Daemon {
         tokio::pin!(stop);
         let (trigger, process) = Process::new(self.name);
         let tasks = process.tasks.clone();
-        tracing::info!(daemon = self.name, version = build_info::version(), "starting");
+        tracing::info!(
+            daemon = self.name,
+            version = build_info::version(),
+            "starting"
+        );
         let run = async {
             start(config, &process).await?;
             tracing::info!("started");
@@ -237,11 +272,18 @@ mod tests {
     #[serde(deny_unknown_fields)]
     struct Config {}
 
-    const SAMPLE: Daemon = Daemon { name: "sample", about: "A sample", examples: "sample --config a.toml" };
+    const SAMPLE: Daemon = Daemon {
+        name: "sample",
+        about: "A sample",
+        examples: "sample --config a.toml",
+    };
 
     fn exit_of(args: &[&str]) -> (Exit, String) {
-        let args = std::iter::once("sample").chain(args.iter().copied()).map(Into::into);
-        let start = async |_: Config, _: &Process| Err(Failure::new(Exit::Unavailable, "port taken"));
+        let args = std::iter::once("sample")
+            .chain(args.iter().copied())
+            .map(Into::into);
+        let start =
+            async |_: Config, _: &Process| Err(Failure::new(Exit::Unavailable, "port taken"));
         match SAMPLE.execute(args, config::load::<Config>, start) {
             Ok(()) => (Exit::Success, String::new()),
             Err(failure) => (failure.exit(), failure.to_string()),
@@ -251,7 +293,10 @@ mod tests {
     #[test]
     fn command_line_determines_exit_code() {
         let directory = tempfile::tempdir().unwrap();
-        let (good, bad) = (directory.path().join("good.toml"), directory.path().join("bad.toml"));
+        let (good, bad) = (
+            directory.path().join("good.toml"),
+            directory.path().join("bad.toml"),
+        );
         std::fs::write(&good, "").unwrap();
         std::fs::write(&bad, "color = 1\n").unwrap();
         let (good, bad) = (good.to_str().unwrap(), bad.to_str().unwrap());
@@ -259,13 +304,22 @@ mod tests {
         assert_eq!(exit_of(&["--help"]).0, Exit::Success);
         assert_eq!(exit_of(&["--version"]).0, Exit::Success);
         assert_eq!(exit_of(&["completions", "bash"]).0, Exit::Success);
-        assert_eq!(exit_of(&["--config", good, "--check-config"]).0, Exit::Success);
+        assert_eq!(
+            exit_of(&["--config", good, "--check-config"]).0,
+            Exit::Success
+        );
         assert_eq!(exit_of(&[]).0, Exit::Usage);
         assert_eq!(exit_of(&["--color"]).0, Exit::Usage);
         let (exit, message) = exit_of(&["--config", bad]);
         assert_eq!(exit, Exit::Usage);
-        assert!(message.contains("bad.toml:1:1: `color`: unknown field"), "{message}");
-        assert_eq!(exit_of(&["--config", good]), (Exit::Unavailable, "port taken".to_owned()));
+        assert!(
+            message.contains("bad.toml:1:1: `color`: unknown field"),
+            "{message}"
+        );
+        assert_eq!(
+            exit_of(&["--config", good]),
+            (Exit::Unavailable, "port taken".to_owned())
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -277,10 +331,15 @@ mod tests {
                 drain.wait().await;
                 let _ = drained.send(());
             });
-            process.tasks.spawn_fallible("broken", async { Err::<(), _>("no disk") });
+            process
+                .tasks
+                .spawn_fallible("broken", async { Err::<(), _>("no disk") });
             Ok(())
         };
-        let failure = SAMPLE.run_until_stopped((), start, Duration::from_secs(5)).await.unwrap_err();
+        let failure = SAMPLE
+            .run_until_stopped((), start, Duration::from_secs(5))
+            .await
+            .unwrap_err();
         assert_eq!(failure.exit(), Exit::Internal);
         assert_eq!(failure.to_string(), "task broken failed: no disk");
         was_drained.await.unwrap();

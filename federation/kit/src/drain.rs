@@ -60,8 +60,12 @@ pub struct DrainObserver {
 pub fn channel() -> (DrainTrigger, DrainWatcher) {
     let phase = watch::Sender::new(Phase::Running);
     let holders = TaskTracker::new();
-    let watcher =
-        DrainWatcher { observer: DrainObserver { phase: phase.subscribe() }, _held: holders.token() };
+    let watcher = DrainWatcher {
+        observer: DrainObserver {
+            phase: phase.subscribe(),
+        },
+        _held: holders.token(),
+    };
     (DrainTrigger { phase, holders }, watcher)
 }
 

@@ -49,7 +49,10 @@ pub struct Failure {
 impl Failure {
     /// Ends the process with `exit` because of `error`, which is an error value or a message.
     pub fn new(exit: Exit, error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self { exit, error: error.into() }
+        Self {
+            exit,
+            error: error.into(),
+        }
     }
 
     /// The exit code.
@@ -124,7 +127,9 @@ mod tests {
 
     #[test]
     fn failure_prints_every_cause_once() {
-        let failure = Err::<(), _>(Outer(std::io::Error::other("no key"))).or_exit(Exit::Io).unwrap_err();
+        let failure = Err::<(), _>(Outer(std::io::Error::other("no key")))
+            .or_exit(Exit::Io)
+            .unwrap_err();
         assert_eq!(failure.to_string(), "cannot open: no key");
         assert_eq!(failure.exit().code(), 74);
     }

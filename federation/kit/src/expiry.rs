@@ -46,9 +46,12 @@ pub fn remaining(until: SystemTime) -> f64 {
 
 impl Collector for ExpiryMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (name, help) =
-            ("isthmus_certificate_remaining", "Remaining lifetime of a certificate of this process");
-        let mut family = encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
+        let (name, help) = (
+            "isthmus_certificate_remaining",
+            "Remaining lifetime of a certificate of this process",
+        );
+        let mut family =
+            encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
         for (certificate, until) in &self.0 {
             if let Some(until) = until() {
                 let labels = [("certificate", *certificate)];
@@ -61,7 +64,9 @@ impl Collector for ExpiryMetrics {
 
 impl fmt::Debug for ExpiryMetrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.0.iter().map(|(certificate, _)| certificate)).finish()
+        f.debug_list()
+            .entries(self.0.iter().map(|(certificate, _)| certificate))
+            .finish()
     }
 }
 
@@ -77,18 +82,27 @@ mod tests {
         let now = SystemTime::now();
         let expiries = ExpiryMetrics::default()
             .certificate("long", move || Some(now + Duration::from_secs(1_000_000)))
-            .certificate("expired", move || Some(now - Duration::from_secs(1_000_000)))
+            .certificate("expired", move || {
+                Some(now - Duration::from_secs(1_000_000))
+            })
             .certificate("none", || None);
         expiries.register(&mut registry);
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
         let value = |certificate: &str| {
-            let start = format!("isthmus_certificate_remaining_seconds{{certificate=\"{certificate}\"}} ");
+            let start =
+                format!("isthmus_certificate_remaining_seconds{{certificate=\"{certificate}\"}} ");
             let line = text.lines().find_map(|line| line.strip_prefix(&start));
             line.map(|number| number.parse::<f64>().unwrap())
         };
-        assert!(value("long").is_some_and(|left| (999_000.0..1_000_001.0).contains(&left)), "{text}");
-        assert!(value("expired").is_some_and(|left| left < -999_000.0), "{text}");
+        assert!(
+            value("long").is_some_and(|left| (999_000.0..1_000_001.0).contains(&left)),
+            "{text}"
+        );
+        assert!(
+            value("expired").is_some_and(|left| left < -999_000.0),
+            "{text}"
+        );
         assert_eq!(value("none"), None);
     }
 }

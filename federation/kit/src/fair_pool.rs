@@ -19,7 +19,12 @@ pub struct FairPool<O, V> {
 
 impl<O, V> Default for FairPool<O, V> {
     fn default() -> Self {
-        Self { entries: BTreeMap::new(), owners: BTreeMap::new(), ranks: BTreeSet::new(), next: EntryId(0) }
+        Self {
+            entries: BTreeMap::new(),
+            owners: BTreeMap::new(),
+            ranks: BTreeSet::new(),
+            next: EntryId(0),
+        }
     }
 }
 
@@ -96,7 +101,10 @@ mod tests {
             evicted.push(pool.remove(id).unwrap());
             assert_eq!(pool.remove(id), None);
         }
-        assert_eq!(evicted, [('c', 2), ('a', 1), ('c', 3), ('b', 0), ('a', 4), ('c', 5)]);
+        assert_eq!(
+            evicted,
+            [('c', 2), ('a', 1), ('c', 3), ('b', 0), ('a', 4), ('c', 5)]
+        );
         assert!(pool.owners.is_empty() && pool.total() == 0);
     }
 }

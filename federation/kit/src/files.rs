@@ -19,7 +19,11 @@ pub struct FileError {
 impl FileError {
     fn at(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
-        move |source| Self { action, path, source }
+        move |source| Self {
+            action,
+            path,
+            source,
+        }
     }
 
     /// Error kind of the operating system; callers often check for `NotFound`.
@@ -75,11 +79,16 @@ pub fn append(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
 pub fn read_bounded(path: &Path, max: u64) -> Result<Vec<u8>, FileError> {
     let read = || {
         let mut bytes = Vec::new();
-        File::open(path)?.take(max.saturating_add(1)).read_to_end(&mut bytes)?;
+        File::open(path)?
+            .take(max.saturating_add(1))
+            .read_to_end(&mut bytes)?;
         if u64::try_from(bytes.len()).is_ok_and(|length| length <= max) {
             return Ok(bytes);
         }
-        Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("the file is longer than {max} bytes")))
+        Err(io::Error::new(
+            io::ErrorKind::FileTooLarge,
+            format!("the file is longer than {max} bytes"),
+        ))
     };
     read().map_err(FileError::at("read", path))
 }
@@ -95,7 +104,11 @@ pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
 }
 
 fn write_new(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
     // Set on the open file, so that the umask does not apply and the permissions are never wider than requested.
     file.set_permissions(fs::Permissions::from_mode(mode))?;
     file.write_all(bytes)?;
@@ -131,7 +144,10 @@ mod tests {
         write_atomic(&path, b"old and long", 0o644).unwrap();
         write_atomic(&path, b"new", 0o600).unwrap();
         assert_eq!(read_bounded(&path, 3).unwrap(), b"new");
-        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(
+            fs::metadata(&path).unwrap().permissions().mode() & 0o777,
+            0o600
+        );
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     }
 
@@ -144,7 +160,9 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::FileTooLarge);
         assert!(error.to_string().ends_with("/big"), "{error}");
         assert_eq!(
-            read_bounded(&directory.path().join("none"), 8).unwrap_err().kind(),
+            read_bounded(&directory.path().join("none"), 8)
+                .unwrap_err()
+                .kind(),
             io::ErrorKind::NotFound
         );
     }

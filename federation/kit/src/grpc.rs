@@ -21,8 +21,8 @@ pub use activity::ChannelActivity;
 pub use address::{AddressError, LocalAddr};
 pub use authentication::{AUTHENTICATION_TIMEOUT, Authentication, ClientLimits};
 pub use connect::{
-    ChannelTimeouts, connect_local, connect_tcp, connect_tls, connect_tls_observed, connect_tls_with,
-    connect_unix,
+    ChannelTimeouts, connect_local, connect_tcp, connect_tls, connect_tls_observed,
+    connect_tls_with, connect_unix,
 };
 pub use handshake_metrics::{HandshakeFailure, HandshakeMetrics};
 pub use host_port::{MAX_HOST_PORT, is_host_port};

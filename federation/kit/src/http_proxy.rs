@@ -56,9 +56,16 @@ impl HttpProxy {
     }
 
     fn from_variables(get: impl Fn(&str) -> Option<String>) -> Result<Option<Self>, InvalidProxy> {
-        let first = |names: [&str; 2]| names.into_iter().filter_map(&get).find(|it| !it.trim().is_empty());
+        let first = |names: [&str; 2]| {
+            names
+                .into_iter()
+                .filter_map(&get)
+                .find(|it| !it.trim().is_empty())
+        };
         let no_proxy = first(["NO_PROXY", "no_proxy"]).unwrap_or_default();
-        first(["HTTPS_PROXY", "https_proxy"]).map(|url| Self::new(&url, &no_proxy)).transpose()
+        first(["HTTPS_PROXY", "https_proxy"])
+            .map(|url| Self::new(&url, &no_proxy))
+            .transpose()
     }
 
     /// `url` is `[http://][USER[:PASSWORD]@]HOST[:PORT][/]`; the default port is 80, and the credentials are
@@ -75,7 +82,9 @@ impl HttpProxy {
         // A URL parser would take the beginning of a password with an unescaped `/` or `#` for the port.
         let (user_info, address) = rest.rsplit_once('@').unwrap_or(("", rest));
         Ok(Self {
-            address: parse_address(address.trim_end_matches('/')).ok_or(InvalidProxy::Address)?.into(),
+            address: parse_address(address.trim_end_matches('/'))
+                .ok_or(InvalidProxy::Address)?
+                .into(),
             credentials: (!user_info.is_empty()).then(|| encode_credentials(user_info).into()),
             no_proxy: Arc::new(NoProxy::parse(no_proxy)),
         })
@@ -94,14 +103,24 @@ impl HttpProxy {
     /// # Errors
     /// If the proxy is unreachable or opens no tunnel. The message names the proxy and the next step.
     pub async fn connect(&self, host: &str, port: u16) -> io::Result<TcpStream> {
-        let target = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        let target = if host.contains(':') {
+            format!("[{host}]:{port}")
+        } else {
+            format!("{host}:{port}")
+        };
         // A line break would add headers to the request.
         if !is_host_port(&target) {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("{target:?} is not host:port")));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                format!("{target:?} is not host:port"),
+            ));
         }
         let (stream, status) = self.request(&target).await.map_err(|error| {
             let advice = "check HTTPS_PROXY, and that the proxy is running";
-            io::Error::new(error.kind(), format!("cannot use the HTTP proxy {self}: {error}; {advice}"))
+            io::Error::new(
+                error.kind(),
+                format!("cannot use the HTTP proxy {self}: {error}; {advice}"),
+            )
         })?;
         let advice = match status.as_u16() {
             200..300 => return Ok(stream),
@@ -109,10 +128,13 @@ impl HttpProxy {
                 "check the user and password in HTTPS_PROXY, and that the proxy accepts Basic authentication"
             }
             407 => "add credentials to HTTPS_PROXY: http://USER:PASSWORD@HOST:PORT",
-            500.. => "check that the proxy can resolve and reach this address, or add the host to NO_PROXY",
+            500.. => {
+                "check that the proxy can resolve and reach this address, or add the host to NO_PROXY"
+            }
             _ => "allow CONNECT to this host and port at the proxy, or add the host to NO_PROXY",
         };
-        let message = format!("the HTTP proxy {self} answered CONNECT {target} with {status}; {advice}");
+        let message =
+            format!("the HTTP proxy {self} answered CONNECT {target} with {status}; {advice}");
         Err(io::Error::new(io::ErrorKind::ConnectionRefused, message))
     }
 
@@ -144,10 +166,17 @@ impl fmt::Debug for HttpProxy {
 /// Returns `host:port`.
 fn parse_address(text: &str) -> Option<String> {
     let has_port = text.contains(':') && !text.ends_with(']');
-    let address = if has_port { text.to_owned() } else { format!("{text}:80") };
+    let address = if has_port {
+        text.to_owned()
+    } else {
+        format!("{text}:80")
+    };
     let (host, _) = address.rsplit_once(':')?;
-    let is_name = host.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'));
-    let is_valid = is_host_port(&address) && (is_name || address.parse::<std::net::SocketAddr>().is_ok());
+    let is_name = host
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'));
+    let is_valid =
+        is_host_port(&address) && (is_name || address.parse::<std::net::SocketAddr>().is_ok());
     is_valid.then_some(address)
 }
 
@@ -166,7 +195,9 @@ async fn read_response(stream: &mut TcpStream) -> io::Result<StatusCode> {
     if reader.read_until(b'\n', &mut line).await? == 0 {
         return Err(invalid("it closed the connection without a response"));
     }
-    let code = line.strip_prefix(b"HTTP/1.").and_then(|rest| rest.split(u8::is_ascii_whitespace).nth(1));
+    let code = line
+        .strip_prefix(b"HTTP/1.")
+        .and_then(|rest| rest.split(u8::is_ascii_whitespace).nth(1));
     let status = code.and_then(|code| StatusCode::from_bytes(code).ok());
     let status = status.ok_or_else(|| invalid("its response is not HTTP"))?;
     while status.is_success() && !matches!(line.as_slice(), b"\r\n" | b"\n") {

@@ -30,5 +30,6 @@ pub fn stall_time(round_trip: Duration) -> Duration {
 /// How long `bytes` can take on a healthy link with packet loss.
 #[must_use]
 pub fn transfer_time(round_trip: Duration, bytes: usize) -> Duration {
-    round_trip.min(ROUND_TRIP_LIMIT) * u32::try_from(bytes).unwrap_or(u32::MAX) / BYTES_PER_ROUND_TRIP
+    round_trip.min(ROUND_TRIP_LIMIT) * u32::try_from(bytes).unwrap_or(u32::MAX)
+        / BYTES_PER_ROUND_TRIP
 }

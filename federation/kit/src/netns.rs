@@ -72,7 +72,11 @@ impl Network {
     /// If its process has ended.
     pub fn at(path: PathBuf) -> io::Result<Self> {
         let file = File::open(&path)?;
-        Ok(Self { id: file.metadata()?.ino(), file, path })
+        Ok(Self {
+            id: file.metadata()?.ino(),
+            file,
+            path,
+        })
     }
 
     /// Whether the process by which it was found still runs in it.
@@ -101,7 +105,10 @@ impl Network {
     pub fn nft(&self, rules: &str) -> Result<(), String> {
         match self.enter(|| run_nft(rules)) {
             Ok(output) if output.status.success() => Ok(()),
-            Ok(output) => Err(format!("nft: {}", String::from_utf8_lossy(&output.stderr).trim())),
+            Ok(output) => Err(format!(
+                "nft: {}",
+                String::from_utf8_lossy(&output.stderr).trim()
+            )),
             Err(error) => Err(format!("cannot run nft in the network namespace: {error}")),
         }
     }
@@ -129,18 +136,29 @@ fn on_own_thread<T: Send>(
             unshare(unshared)?;
             work()
         })?;
-        worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        worker
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
 
 /// Does `ip link set lo up`. The kernel handles the request before the write returns.
 fn enable_loopback() -> io::Result<()> {
-    let (length, set_link, is_request, index, up) = (32_u32, 19_u16, 1_u16, 1_u32, 1_u32.to_ne_bytes());
-    let header: [&[u8]; 4] =
-        [&length.to_ne_bytes(), &set_link.to_ne_bytes(), &is_request.to_ne_bytes(), &[0; 8]];
+    let (length, set_link, is_request, index, up) =
+        (32_u32, 19_u16, 1_u16, 1_u32, 1_u32.to_ne_bytes());
+    let header: [&[u8]; 4] = [
+        &length.to_ne_bytes(),
+        &set_link.to_ne_bytes(),
+        &is_request.to_ne_bytes(),
+        &[0; 8],
+    ];
     let link: [&[u8]; 4] = [&[0; 4], &index.to_ne_bytes(), &up, &up];
-    let kernel =
-        socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, SockProtocol::NetlinkRoute)?;
+    let kernel = socket(
+        AddressFamily::Netlink,
+        SockType::Raw,
+        SockFlag::SOCK_CLOEXEC,
+        SockProtocol::NetlinkRoute,
+    )?;
     File::from(kernel).write_all(&[header.concat(), link.concat()].concat())
 }
 
@@ -174,33 +192,51 @@ impl Drop for Restore {
 
 /// Finds the network namespaces of pods by the control groups of their processes. The oldest process decides: the pause
 /// process, if the runtime has one. Without it, a pod is found only while one of its containers runs.
-pub fn find<'a>(uids: impl Iterator<Item = &'a String>, node: NetworkId) -> BTreeMap<String, Network> {
+pub fn find<'a>(
+    uids: impl Iterator<Item = &'a String>,
+    node: NetworkId,
+) -> BTreeMap<String, Network> {
     // The names of control groups have `-` or `_`, depending on the kubelet's cgroup driver.
-    let wanted: Vec<_> =
-        uids.map(|uid| (uid, [format!("pod{uid}"), format!("pod{}", uid.replace('-', "_"))])).collect();
+    let wanted: Vec<_> = uids
+        .map(|uid| {
+            (
+                uid,
+                [format!("pod{uid}"), format!("pod{}", uid.replace('-', "_"))],
+            )
+        })
+        .collect();
     if wanted.is_empty() {
         return BTreeMap::new();
     }
     let mut found = BTreeMap::<String, (u64, Network)>::new();
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     for process in processes.map(|entry| entry.path()) {
-        let Ok(groups) = fs::read_to_string(process.join("cgroup")) else { continue };
-        let Some((uid, _)) = wanted.iter().find(|(_, names)| names.iter().any(|name| groups.contains(name)))
+        let Ok(groups) = fs::read_to_string(process.join("cgroup")) else {
+            continue;
+        };
+        let Some((uid, _)) = wanted
+            .iter()
+            .find(|(_, names)| names.iter().any(|name| groups.contains(name)))
         else {
             continue;
         };
         // Process ids wrap around, so they do not tell which one is the first.
-        let started =
-            start_time(&process).filter(|time| found.get(*uid).is_none_or(|(first, _)| time < first));
+        let started = start_time(&process)
+            .filter(|time| found.get(*uid).is_none_or(|(first, _)| time < first));
         // If the process has ended, its number may belong to another one.
-        let network = Network::open(&process).ok().filter(|network| network.id != node);
+        let network = Network::open(&process)
+            .ok()
+            .filter(|network| network.id != node);
         if let Some(first) = started.zip(network)
             && fs::read_to_string(process.join("cgroup")).is_ok_and(|now| now == groups)
         {
             found.insert((*uid).clone(), first);
         }
     }
-    found.into_iter().map(|(uid, (_, network))| (uid, network)).collect()
+    found
+        .into_iter()
+        .map(|(uid, (_, network))| (uid, network))
+        .collect()
 }
 
 /// Field 22 of `stat`, in clock ticks since the boot.

@@ -30,7 +30,9 @@ impl Readiness {
     /// Ready until a gate is registered.
     #[must_use]
     pub fn new() -> Self {
-        Self { pending: Arc::new(watch::Sender::new(Pending::default())) }
+        Self {
+            pending: Arc::new(watch::Sender::new(Pending::default())),
+        }
     }
 
     /// Adds a condition. `/readyz` shows `condition`, for example "snapshot of the federation".
@@ -41,7 +43,10 @@ impl Readiness {
             pending.next += 1;
             pending.waiting.insert(key, condition.into());
         });
-        ReadinessGate { key, pending: Arc::clone(&self.pending) }
+        ReadinessGate {
+            key,
+            pending: Arc::clone(&self.pending),
+        }
     }
 
     /// The conditions that are not met yet, in the order of registration.

@@ -66,7 +66,9 @@ impl Tasks {
         self.inner.running.spawn(async move {
             // No state of a panicked task is used again, so a broken invariant cannot spread.
             let work = AssertUnwindSafe(work).catch_unwind();
-            let Some(ended) = signals.cancel.run_until_cancelled(work).await else { return };
+            let Some(ended) = signals.cancel.run_until_cancelled(work).await else {
+                return;
+            };
             let outcome = match ended {
                 Ok(Ok(())) => return,
                 Ok(Err(error)) => format!("failed: {error}"),
@@ -86,7 +88,11 @@ impl Tasks {
     /// Waits for the first task that panics or fails; waits forever if none does.
     pub async fn failed(&self) -> TaskFailed {
         let mut failure = self.inner.signals.failure.subscribe();
-        match failure.wait_for(Option::is_some).await.map(|seen| seen.clone()) {
+        match failure
+            .wait_for(Option::is_some)
+            .await
+            .map(|seen| seen.clone())
+        {
             Ok(Some(failed)) => failed,
             // Cannot happen: the sender is in `self`, so the channel stays open until a value is set.
             _ => std::future::pending().await,
@@ -103,7 +109,9 @@ impl Tasks {
     /// spawned later are cancelled immediately.
     pub async fn stop(&self, grace: Duration) -> usize {
         self.inner.running.close();
-        let in_time = tokio::time::timeout(grace, self.inner.running.wait()).await.is_ok();
+        let in_time = tokio::time::timeout(grace, self.inner.running.wait())
+            .await
+            .is_ok();
         let left = if in_time { 0 } else { self.inner.running.len() };
         self.inner.signals.cancel.cancel();
         self.inner.running.wait().await;
@@ -135,14 +143,20 @@ mod tests {
         let tasks = Tasks::new();
         tasks.spawn("quiet", async {});
         tasks.spawn("crashing", async { panic!("boom {}", 7) });
-        assert_eq!(tasks.failed().await.to_string(), "task crashing panicked: boom 7");
+        assert_eq!(
+            tasks.failed().await.to_string(),
+            "task crashing panicked: boom 7"
+        );
     }
 
     #[tokio::test]
     async fn error_is_reported_with_task_name() {
         let tasks = Tasks::new();
         tasks.spawn_fallible("store", async { Err::<(), _>("disk full") });
-        assert_eq!(tasks.failed().await.to_string(), "task store failed: disk full");
+        assert_eq!(
+            tasks.failed().await.to_string(),
+            "task store failed: disk full"
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -24,10 +24,22 @@ pub enum LogFormat {
 #[derive(Debug, Clone, clap::Args)]
 pub struct LogArgs {
     /// Log level (error, warn, info, debug, trace), or comma-separated `target=level` pairs
-    #[arg(long, value_name = "FILTER", default_value = "info", env = "ISTHMUS_LOG", global = true)]
+    #[arg(
+        long,
+        value_name = "FILTER",
+        default_value = "info",
+        env = "ISTHMUS_LOG",
+        global = true
+    )]
     pub log_level: LogFilter,
     /// Log format
-    #[arg(long, value_name = "FORMAT", value_enum, default_value = "text", global = true)]
+    #[arg(
+        long,
+        value_name = "FORMAT",
+        value_enum,
+        default_value = "text",
+        global = true
+    )]
     pub log_format: LogFormat,
 }
 
@@ -39,7 +51,9 @@ impl FromStr for LogFilter {
     type Err = tracing_subscriber::filter::ParseError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        EnvFilter::builder().parse(text).map(|_| Self(text.to_owned()))
+        EnvFilter::builder()
+            .parse(text)
+            .map(|_| Self(text.to_owned()))
     }
 }
 
@@ -61,10 +75,20 @@ pub struct TelemetryError(#[source] tracing_subscriber::util::TryInitError);
 pub fn init(args: &LogArgs) -> Result<(), TelemetryError> {
     // `LogFilter` has validated the text; `EnvFilter::new` would silently ignore invalid parts.
     let filter = EnvFilter::new(args.log_level.with_quiet());
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    let lines = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(std::io::stderr);
     match args.log_format {
-        LogFormat::Text => lines.with_ansi(std::io::stderr().is_terminal()).finish().try_init(),
-        LogFormat::Json => lines.json().flatten_event(true).with_current_span(false).finish().try_init(),
+        LogFormat::Text => lines
+            .with_ansi(std::io::stderr().is_terminal())
+            .finish()
+            .try_init(),
+        LogFormat::Json => lines
+            .json()
+            .flatten_event(true)
+            .with_current_span(false)
+            .finish()
+            .try_init(),
     }
     .map_err(TelemetryError)
 }
@@ -81,9 +105,13 @@ mod tests {
 
     #[test]
     fn noisy_libraries_are_off_unless_enabled() {
-        let in_force =
-            |text: &str| EnvFilter::new(text.parse::<LogFilter>().unwrap().with_quiet()).to_string();
-        assert!(in_force("info").contains("openraft=off") && in_force("info").contains("kube_client=off"));
+        let in_force = |text: &str| {
+            EnvFilter::new(text.parse::<LogFilter>().unwrap().with_quiet()).to_string()
+        };
+        assert!(
+            in_force("info").contains("openraft=off")
+                && in_force("info").contains("kube_client=off")
+        );
         assert!(in_force("info,openraft=debug").contains("openraft=debug"));
         assert!(!in_force("info,openraft=debug").contains("openraft=off"));
     }

@@ -74,6 +74,10 @@ mod tests {
             (count > 3).then_some(count)
         });
         assert_eq!(value.await, Ok(4));
-        assert!(eventually(Duration::from_millis(50), || async { false }).await.is_err());
+        assert!(
+            eventually(Duration::from_millis(50), || async { false })
+                .await
+                .is_err()
+        );
     }
 }

@@ -35,7 +35,10 @@ pub struct Batch {
 
 impl Default for Batch {
     fn default() -> Self {
-        Self { buffers: vec![[0; BUFFER_BYTES]; BATCH_SIZE], received: [RecvMeta::default(); BATCH_SIZE] }
+        Self {
+            buffers: vec![[0; BUFFER_BYTES]; BATCH_SIZE],
+            received: [RecvMeta::default(); BATCH_SIZE],
+        }
     }
 }
 
@@ -59,16 +62,39 @@ impl<S: AsFd> DatagramSocket<S> {
         batch: &'a mut Batch,
     ) -> io::Result<impl Iterator<Item = (Client, &'a [u8])> + use<'a, S>> {
         let Batch { buffers, received } = batch;
-        let mut slices: Vec<_> = buffers.iter_mut().map(|buffer| IoSliceMut::new(buffer)).collect();
-        let count = self.state.recv((&self.socket).into(), &mut slices, received)?;
+        let mut slices: Vec<_> = buffers
+            .iter_mut()
+            .map(|buffer| IoSliceMut::new(buffer))
+            .collect();
+        let count = self
+            .state
+            .recv((&self.socket).into(), &mut slices, received)?;
         let datagrams = |(meta, buffer): (&RecvMeta, &'a [u8; BUFFER_BYTES])| {
-            let RecvMeta { addr, len, stride, dst_ip, .. } = *meta;
-            let client = Client { address: addr, asked: dst_ip };
+            let RecvMeta {
+                addr,
+                len,
+                stride,
+                dst_ip,
+                ..
+            } = *meta;
+            let client = Client {
+                address: addr,
+                asked: dst_ip,
+            };
             // A datagram can be empty, so there is always a first one.
-            let (first, rest) = buffer.get(..len).unwrap_or_default().split_at(stride.min(len));
-            std::iter::once(first).chain(rest.chunks(stride.max(1))).map(move |datagram| (client, datagram))
+            let (first, rest) = buffer
+                .get(..len)
+                .unwrap_or_default()
+                .split_at(stride.min(len));
+            std::iter::once(first)
+                .chain(rest.chunks(stride.max(1)))
+                .map(move |datagram| (client, datagram))
         };
-        Ok(received.iter().zip(buffers.iter()).take(count).flat_map(datagrams))
+        Ok(received
+            .iter()
+            .zip(buffers.iter())
+            .take(count)
+            .flat_map(datagrams))
     }
 
     /// Sends a datagram to a client, from the address that it asked.
@@ -76,8 +102,17 @@ impl<S: AsFd> DatagramSocket<S> {
     /// # Errors
     /// If the system does not accept it now. UDP does not promise more, so callers may ignore that.
     pub fn send(&self, client: Client, contents: &[u8]) -> io::Result<()> {
-        let Client { address: destination, asked: src_ip } = client;
-        let datagram = Transmit { destination, ecn: None, contents, segment_size: None, src_ip };
+        let Client {
+            address: destination,
+            asked: src_ip,
+        } = client;
+        let datagram = Transmit {
+            destination,
+            ecn: None,
+            contents,
+            segment_size: None,
+            src_ip,
+        };
         self.state.try_send((&self.socket).into(), &datagram)
     }
 }

@@ -26,10 +26,16 @@ impl ServicePort {
         if self.protocol != Protocol::Tcp {
             return AppProtocol::Tcp;
         }
-        let prefix = || self.name.as_ref().and_then(|name| name.as_str().split('-').next());
+        let prefix = || {
+            self.name
+                .as_ref()
+                .and_then(|name| name.as_str().split('-').next())
+        };
         match &self.app_protocol {
             Some(declared) => from_name(&declared.to_ascii_lowercase()).unwrap_or(AppProtocol::Tcp),
-            None => prefix().and_then(from_name).unwrap_or(AppProtocol::Undeclared),
+            None => prefix()
+                .and_then(from_name)
+                .unwrap_or(AppProtocol::Undeclared),
         }
     }
 }
@@ -87,8 +93,15 @@ mod tests {
                 app_protocol: declared.map(str::to_owned),
                 port: 80.try_into().unwrap(),
             };
-            assert_eq!(port.application_protocol(), expected, "{declared:?} {name:?}");
-            let udp = ServicePort { protocol: Protocol::Udp, ..port };
+            assert_eq!(
+                port.application_protocol(),
+                expected,
+                "{declared:?} {name:?}"
+            );
+            let udp = ServicePort {
+                protocol: Protocol::Udp,
+                ..port
+            };
             assert_eq!(udp.application_protocol(), Tcp, "{declared:?} {name:?}");
         }
     }

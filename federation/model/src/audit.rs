@@ -294,30 +294,52 @@ impl Change {
             | Self::TokenRevoked { cluster }
             | Self::RotationAborted { cluster }
             | Self::ClusterRemoved { cluster } => cluster.to_string(),
-            Self::RotationRequested { cluster, skipped } if skipped.is_empty() => cluster.to_string(),
+            Self::RotationRequested { cluster, skipped } if skipped.is_empty() => {
+                cluster.to_string()
+            }
             Self::RotationRequested { cluster, skipped } => {
                 let skipped: Vec<&str> = skipped.iter().map(ClusterId::as_str).collect();
                 format!("{cluster} without {}", skipped.join(", "))
             }
-            Self::TrustDomainAssigned { cluster, trust_domain } => format!("{trust_domain} to {cluster}"),
+            Self::TrustDomainAssigned {
+                cluster,
+                trust_domain,
+            } => format!("{trust_domain} to {cluster}"),
             Self::DrainRequested { cluster, to } => format!("{cluster} to {to}"),
             Self::PartialDrainRequested { cluster, scope, to } => {
                 format!("{} to {to}", scope.describe(cluster))
             }
-            Self::DrainAborted { cluster, scope, service, failed_share } => {
+            Self::DrainAborted {
+                cluster,
+                scope,
+                service,
+                failed_share,
+            } => {
                 let percent = f64::from(*failed_share) / 10.0;
-                format!("{}: {percent} % of the calls to {service} failed", scope.describe(cluster))
+                format!(
+                    "{}: {percent} % of the calls to {service} failed",
+                    scope.describe(cluster)
+                )
             }
             Self::HostGranted { host, clusters } if clusters.is_empty() => host.to_string(),
             Self::HostGranted { host, clusters } => {
                 let clusters: Vec<&str> = clusters.iter().map(ClusterId::as_str).collect();
                 format!("{host} to {}", clusters.join(", "))
             }
-            Self::GatewayDrainRequested { cluster, gateway, to } => format!("{gateway} of {cluster} to {to}"),
+            Self::GatewayDrainRequested {
+                cluster,
+                gateway,
+                to,
+            } => format!("{gateway} of {cluster} to {to}"),
             Self::RotationAdvanced { trust_domain, step } => format!("{trust_domain}: {step}"),
             // A serial number is ambiguous without the trust domain.
-            Self::Revoked { what: Revoked::Identity(id), .. } => id.to_string(),
-            Self::Revoked { trust_domain, what, .. } => format!("{what} of {trust_domain}"),
+            Self::Revoked {
+                what: Revoked::Identity(id),
+                ..
+            } => id.to_string(),
+            Self::Revoked {
+                trust_domain, what, ..
+            } => format!("{what} of {trust_domain}"),
             Self::ExportAdded { service }
             | Self::ExportChanged { service }
             | Self::EndpointsChanged { service }
@@ -325,8 +347,13 @@ impl Change {
             Self::BundlePublished { trust_domain, .. } | Self::FederationEnded { trust_domain } => {
                 trust_domain.to_string()
             }
-            Self::Federated { trust_domain, endpoint } => format!("{trust_domain} at {endpoint}"),
-            Self::ServerOperation(Operation::Restored { taken_at }) => format!("revision {taken_at}"),
+            Self::Federated {
+                trust_domain,
+                endpoint,
+            } => format!("{trust_domain} at {endpoint}"),
+            Self::ServerOperation(Operation::Restored { taken_at }) => {
+                format!("revision {taken_at}")
+            }
             Self::ServerOperation(
                 Operation::MemberAdded(server)
                 | Operation::MemberPromoted(server)
@@ -371,13 +398,29 @@ pub struct Audit {
 }
 
 impl Audit {
-    pub(crate) fn record(&mut self, revision: Revision, at: UnixMillis, actor: Actor, change: Change) {
+    pub(crate) fn record(
+        &mut self,
+        revision: Revision,
+        at: UnixMillis,
+        actor: Actor,
+        change: Change,
+    ) {
         self.last = self.last.saturating_add(1);
-        let ring = if change.is_endpoint_change() { &mut self.endpoints } else { &mut self.general };
+        let ring = if change.is_endpoint_change() {
+            &mut self.endpoints
+        } else {
+            &mut self.general
+        };
         if ring.len() >= KEPT {
             ring.pop_front();
         }
-        ring.push_back(Record { number: self.last, revision, at, actor, change });
+        ring.push_back(Record {
+            number: self.last,
+            revision,
+            at,
+            actor,
+            change,
+        });
     }
 
     /// The number of the last record; zero if there is none.
@@ -387,21 +430,32 @@ impl Audit {
 
     /// Records before this number, latest first.
     pub fn before(&self, number: u64) -> impl Iterator<Item = &Record> {
-        let mut rings = [&self.general, &self.endpoints]
-            .map(|ring| ring.range(..ring.partition_point(|record| record.number < number)).rev().peekable());
+        let mut rings = [&self.general, &self.endpoints].map(|ring| {
+            ring.range(..ring.partition_point(|record| record.number < number))
+                .rev()
+                .peekable()
+        });
         std::iter::from_fn(move || {
-            let next = rings.iter_mut().filter_map(|ring| Some((ring.peek()?.number, ring)));
-            next.max_by_key(|(number, _)| *number).and_then(|(_, ring)| ring.next())
+            let next = rings
+                .iter_mut()
+                .filter_map(|ring| Some((ring.peek()?.number, ring)));
+            next.max_by_key(|(number, _)| *number)
+                .and_then(|(_, ring)| ring.next())
         })
     }
 
     /// Records after this number, oldest first.
     pub fn after(&self, number: u64) -> impl Iterator<Item = &Record> {
-        let mut rings = [&self.general, &self.endpoints]
-            .map(|ring| ring.range(ring.partition_point(|record| record.number <= number)..).peekable());
+        let mut rings = [&self.general, &self.endpoints].map(|ring| {
+            ring.range(ring.partition_point(|record| record.number <= number)..)
+                .peekable()
+        });
         std::iter::from_fn(move || {
-            let next = rings.iter_mut().filter_map(|ring| Some((ring.peek()?.number, ring)));
-            next.min_by_key(|(number, _)| *number).and_then(|(_, ring)| ring.next())
+            let next = rings
+                .iter_mut()
+                .filter_map(|ring| Some((ring.peek()?.number, ring)));
+            next.min_by_key(|(number, _)| *number)
+                .and_then(|(_, ring)| ring.next())
         })
     }
 }
@@ -421,15 +475,30 @@ mod tests {
     #[test]
     fn records_are_read_in_order_from_any_number() {
         let mut audit = Audit::default();
-        let endpoints = Change::EndpointsChanged { service: "demo/a".parse().unwrap() };
-        for change in [Change::VipsConfigured, endpoints.clone(), Change::ClusterRegistered, endpoints] {
+        let endpoints = Change::EndpointsChanged {
+            service: "demo/a".parse().unwrap(),
+        };
+        for change in [
+            Change::VipsConfigured,
+            endpoints.clone(),
+            Change::ClusterRegistered,
+            endpoints,
+        ] {
             record(&mut audit, change);
         }
         assert_eq!(numbers(&audit, 0), [1, 2, 3, 4]);
         assert_eq!(numbers(&audit, 2), [3, 4]);
         assert_eq!((numbers(&audit, 4), audit.last()), (vec![], 4));
-        let before = |number| audit.before(number).map(|record| record.number).collect::<Vec<_>>();
-        assert_eq!((before(5), before(3), before(1)), (vec![4, 3, 2, 1], vec![2, 1], vec![]));
+        let before = |number| {
+            audit
+                .before(number)
+                .map(|record| record.number)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            (before(5), before(3), before(1)),
+            (vec![4, 3, 2, 1], vec![2, 1], vec![])
+        );
     }
 
     #[test]
@@ -437,7 +506,12 @@ mod tests {
         let mut audit = Audit::default();
         record(&mut audit, Change::VipsConfigured);
         for _ in 0..2 * KEPT {
-            record(&mut audit, Change::EndpointsChanged { service: "demo/a".parse().unwrap() });
+            record(
+                &mut audit,
+                Change::EndpointsChanged {
+                    service: "demo/a".parse().unwrap(),
+                },
+            );
         }
         assert_eq!(audit.after(0).count(), KEPT + 1);
         assert_eq!(numbers(&audit, 0).first(), Some(&1));
@@ -450,6 +524,9 @@ mod tests {
     #[test]
     fn operator_name_is_truncated_between_characters() {
         assert_eq!(Operator::from_certificate("ann").as_str(), "ann");
-        assert_eq!(Operator::from_certificate(&"é".repeat(100)).as_str(), "é".repeat(64));
+        assert_eq!(
+            Operator::from_certificate(&"é".repeat(100)).as_str(),
+            "é".repeat(64)
+        );
     }
 }

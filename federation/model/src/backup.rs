@@ -89,14 +89,25 @@ impl Backup {
     /// A backup of `state` as it was at `at`, written by a server of this `version`.
     pub fn of(state: State, clusterset: TrustDomain, at: UnixMillis, version: String) -> Self {
         let (clusters, exports) = (state.clusters().count(), state.exports().count());
-        let header = Header { clusterset, revision: state.revision(), at, version, clusters, exports };
+        let header = Header {
+            clusterset,
+            revision: state.revision(),
+            at,
+            version,
+            clusters,
+            exports,
+        };
         Self { header, state }
     }
 
     /// The state that all servers load on restore.
     pub fn into_restored(self) -> State {
         let (mut state, taken_at) = (self.state, self.header.revision);
-        state.restored(Revision(taken_at.0.saturating_add(REVISION_GAP)), self.header.at, taken_at);
+        state.restored(
+            Revision(taken_at.0.saturating_add(REVISION_GAP)),
+            self.header.at,
+            taken_at,
+        );
         state
     }
 
@@ -120,8 +131,9 @@ impl Backup {
             let found = String::from_utf8_lossy(format.get(..16).unwrap_or(format)).into_owned();
             return Err(BackupError::Format { found });
         }
-        let (content, trailer) =
-            bytes.split_at_checked(bytes.len().saturating_sub(CHECKSUM_LINE)).ok_or(BackupError::Damaged)?;
+        let (content, trailer) = bytes
+            .split_at_checked(bytes.len().saturating_sub(CHECKSUM_LINE))
+            .ok_or(BackupError::Damaged)?;
         if trailer != format!("\n{}\n", hex::encode(Sha256::digest(content))).as_bytes() {
             return Err(BackupError::Damaged);
         }
@@ -164,8 +176,19 @@ mod tests {
             expires: UnixMillis(9),
             by: None,
         };
-        state.apply(Revision(4), &Batch { at: UnixMillis(5), commands: vec![command] });
-        Backup::of(state, "lab".parse().unwrap(), UnixMillis(5), "0.1.0".to_owned())
+        state.apply(
+            Revision(4),
+            &Batch {
+                at: UnixMillis(5),
+                commands: vec![command],
+            },
+        );
+        Backup::of(
+            state,
+            "lab".parse().unwrap(),
+            UnixMillis(5),
+            "0.1.0".to_owned(),
+        )
     }
 
     #[test]
@@ -185,15 +208,27 @@ mod tests {
             assert!(Backup::from_bytes(&bytes[..at]).is_err(), "cut at {at}");
         }
         let longer = [bytes.as_slice(), b"\n"].concat();
-        assert!(matches!(Backup::from_bytes(&longer), Err(BackupError::Damaged)));
+        assert!(matches!(
+            Backup::from_bytes(&longer),
+            Err(BackupError::Damaged)
+        ));
     }
 
     #[test]
     fn other_files_and_formats_are_rejected() {
-        assert!(matches!(Backup::from_bytes(b"apiVersion: v1\n"), Err(BackupError::NotABackup)));
-        assert!(matches!(Backup::from_bytes(b""), Err(BackupError::NotABackup)));
+        assert!(matches!(
+            Backup::from_bytes(b"apiVersion: v1\n"),
+            Err(BackupError::NotABackup)
+        ));
+        assert!(matches!(
+            Backup::from_bytes(b""),
+            Err(BackupError::NotABackup)
+        ));
         let newer = Backup::from_bytes(b"isthmus backup 2\nunknown").unwrap_err();
-        assert_eq!(newer.to_string(), "has format 2; this binary reads format 1");
+        assert_eq!(
+            newer.to_string(),
+            "has format 2; this binary reads format 1"
+        );
     }
 
     #[test]

@@ -134,9 +134,18 @@ impl FromStr for Rate {
     type Err = InvalidRate;
     fn from_str(text: &str) -> Result<Self, InvalidRate> {
         let text = text.trim().to_ascii_lowercase();
-        let number = text.strip_suffix("rps").or_else(|| text.strip_suffix("/s")).unwrap_or(&text).trim_end();
+        let number = text
+            .strip_suffix("rps")
+            .or_else(|| text.strip_suffix("/s"))
+            .unwrap_or(&text)
+            .trim_end();
         let (whole, decimals) = number.split_once('.').unwrap_or((number, ""));
-        if decimals.len() > 3 || !whole.bytes().chain(decimals.bytes()).all(|byte| byte.is_ascii_digit()) {
+        if decimals.len() > 3
+            || !whole
+                .bytes()
+                .chain(decimals.bytes())
+                .all(|byte| byte.is_ascii_digit())
+        {
             return Err(InvalidRate);
         }
         match format!("{whole}{decimals:0<3}").parse() {
@@ -160,11 +169,25 @@ mod tests {
             (".05rps", 50, "0.05/s"),
         ] {
             let rate: Rate = text.parse().unwrap();
-            assert_eq!((rate.millis(), rate.to_string().as_str()), (millis, shown), "{text}");
+            assert_eq!(
+                (rate.millis(), rate.to_string().as_str()),
+                (millis, shown),
+                "{text}"
+            );
         }
-        for wrong in
-            ["", "rps", "0", "0.0001", "-1", "+1", "1e3", "1,000", "100rpm", "1.2.3", "9999999999999"]
-        {
+        for wrong in [
+            "",
+            "rps",
+            "0",
+            "0.0001",
+            "-1",
+            "+1",
+            "1e3",
+            "1,000",
+            "100rpm",
+            "1.2.3",
+            "9999999999999",
+        ] {
             assert_eq!(wrong.parse::<Rate>(), Err(InvalidRate), "{wrong}");
         }
     }
@@ -172,8 +195,19 @@ mod tests {
     #[test]
     fn extreme_rates_saturate() {
         assert_eq!(Rate::of(u64::MAX, 0), Rate::MAX);
-        assert_eq!([Rate::MAX, Rate::MAX.scale(u32::MAX, 0)].into_iter().sum::<Rate>(), Rate::MAX);
-        assert_eq!(Utilization::of(Rate::MAX, Rate::ZERO), Utilization(u32::MAX));
-        assert_eq!(Utilization::of(Rate::per_second(3), Rate::per_second(2)).percent(), 150);
+        assert_eq!(
+            [Rate::MAX, Rate::MAX.scale(u32::MAX, 0)]
+                .into_iter()
+                .sum::<Rate>(),
+            Rate::MAX
+        );
+        assert_eq!(
+            Utilization::of(Rate::MAX, Rate::ZERO),
+            Utilization(u32::MAX)
+        );
+        assert_eq!(
+            Utilization::of(Rate::per_second(3), Rate::per_second(2)).percent(),
+            150
+        );
     }
 }

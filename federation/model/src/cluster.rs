@@ -104,7 +104,8 @@ impl Cluster {
         if self.partial_traffic.is_empty() {
             return self.traffic;
         }
-        self.traffic.min(self.traffic_in(&DrainScope::Service(service.clone())))
+        self.traffic
+            .min(self.traffic_in(&DrainScope::Service(service.clone())))
     }
 
     /// Its public and its private gateways.
@@ -120,8 +121,16 @@ impl Cluster {
             let weight = weights.entry(gateway.address).or_default();
             *weight = weight.saturating_add(gateway.weight.max(1));
         }
-        let traffic = |address: &SocketAddr| self.gateway_traffic.get(address).copied().unwrap_or_default();
-        if weights.keys().any(|address| traffic(address) != Traffic::NONE) {
+        let traffic = |address: &SocketAddr| {
+            self.gateway_traffic
+                .get(address)
+                .copied()
+                .unwrap_or_default()
+        };
+        if weights
+            .keys()
+            .any(|address| traffic(address) != Traffic::NONE)
+        {
             weights.retain(|address, weight| {
                 *weight = weight.saturating_mul(traffic(address).get().into());
                 *weight > 0
@@ -133,10 +142,19 @@ impl Cluster {
     /// Whether watchers see no difference to `other`. Lease renewals are ignored.
     pub(crate) fn same_for_watchers(&self, other: &Self) -> bool {
         let same_lease = match (&self.lease, &other.lease) {
-            (Lease::Held { instance, .. }, Lease::Held { instance: other, .. }) => instance == other,
+            (
+                Lease::Held { instance, .. },
+                Lease::Held {
+                    instance: other, ..
+                },
+            ) => instance == other,
             (lease, other) => lease == other,
         };
-        same_lease && Self { lease: other.lease.clone(), ..self.clone() } == *other
+        same_lease
+            && Self {
+                lease: other.lease.clone(),
+                ..self.clone()
+            } == *other
     }
 }
 
@@ -160,11 +178,18 @@ mod tests {
     #[test]
     fn drained_gateways_get_traffic_only_if_all_are_drained() {
         let at = |last: u8| SocketAddr::from(([192, 0, 2, last], 15443));
-        let gateway = |last, weight| Gateway { address: at(last), zone: None, weight };
+        let gateway = |last, weight| Gateway {
+            address: at(last),
+            zone: None,
+            weight,
+        };
         let cluster = |traffic: &[(u8, u8)]| Cluster {
             // One gateway is listed twice.
             gateways: vec![gateway(1, 1), gateway(2, 2), gateway(1, 1)],
-            gateway_traffic: traffic.iter().map(|(last, to)| (at(*last), Traffic::percent(*to))).collect(),
+            gateway_traffic: traffic
+                .iter()
+                .map(|(last, to)| (at(*last), Traffic::percent(*to)))
+                .collect(),
             ..testing::cluster("west")
         };
         for (traffic, expected) in [

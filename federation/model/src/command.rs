@@ -16,8 +16,8 @@ use crate::export::Export;
 use crate::failover_inputs::FailoverInputs;
 use crate::global_host::{GlobalHost, HostGrant, IngressHosts};
 use crate::ids::{
-    ClusterId, Generation, InstanceId, NetworkId, Region, Revision, ServiceId, SessionNumber, StreamId,
-    UnixMillis, Zone,
+    ClusterId, Generation, InstanceId, NetworkId, Region, Revision, ServiceId, SessionNumber,
+    StreamId, UnixMillis, Zone,
 };
 use crate::named_gateway::NamedGateway;
 use crate::relationship::Relationship;
@@ -394,13 +394,17 @@ impl Registration {
     /// Removes the fields that servers with this command set do not store. Returns the first set that stores one of them.
     pub fn restrict_to(&mut self, command_set: u32) -> Option<u32> {
         let mut needed = None;
-        if command_set < GEO_FAILOVER_COMMAND_SET && !std::mem::take(&mut self.ingress_hosts).is_empty() {
+        if command_set < GEO_FAILOVER_COMMAND_SET
+            && !std::mem::take(&mut self.ingress_hosts).is_empty()
+        {
             needed = Some(GEO_FAILOVER_COMMAND_SET);
         }
         if command_set < CONNECTIVITY_COMMAND_SET && self.connectivity.take().is_some() {
             needed = Some(CONNECTIVITY_COMMAND_SET);
         }
-        if command_set < NAMED_GATEWAYS_COMMAND_SET && !std::mem::take(&mut self.named_gateways).is_empty() {
+        if command_set < NAMED_GATEWAYS_COMMAND_SET
+            && !std::mem::take(&mut self.named_gateways).is_empty()
+        {
             needed = Some(NAMED_GATEWAYS_COMMAND_SET);
         }
         needed

@@ -70,17 +70,24 @@ impl Cluster {
 
     /// Whether it offers to relay for other clusters.
     pub fn is_relay(&self) -> bool {
-        self.connectivity.as_ref().is_some_and(|it| it.is_relay && it.accepts_reverse_sessions)
+        self.connectivity
+            .as_ref()
+            .is_some_and(|it| it.is_relay && it.accepts_reverse_sessions)
     }
 
     /// The clusters that it names as its relays. They may not exist, or not relay.
     pub fn named_relays(&self) -> impl Iterator<Item = &ClusterId> {
-        self.connectivity.iter().flat_map(|it| &it.relays).take(MAX_RELAYS)
+        self.connectivity
+            .iter()
+            .flat_map(|it| &it.relays)
+            .take(MAX_RELAYS)
     }
 
     /// Its gateways for the clusters of its network.
     pub fn private_gateways(&self) -> &[Gateway] {
-        self.connectivity.as_ref().map_or(&[], |it| &it.private_gateways)
+        self.connectivity
+            .as_ref()
+            .map_or(&[], |it| &it.private_gateways)
     }
 
     /// The gateways that `caller` dials; `None` if it cannot connect directly. Earlier releases know no private addresses.
@@ -117,9 +124,14 @@ impl Cluster {
         }
         if caller.connectivity.is_some() {
             let is_usable = |relay: &&Self| {
-                relay.id != caller.id && relay.relays_for(self) && relay.gateways_for(caller).is_some()
+                relay.id != caller.id
+                    && relay.relays_for(self)
+                    && relay.gateways_for(caller).is_some()
             };
-            let relays = self.named_relays().filter_map(|relay| clusters.get(relay)).filter(is_usable);
+            let relays = self
+                .named_relays()
+                .filter_map(|relay| clusters.get(relay))
+                .filter(is_usable);
             paths.extend(relays.map(|relay| Path::Relay(relay.id.clone())));
         }
         paths
@@ -129,7 +141,10 @@ impl Cluster {
         self.id != caller.id
             && self.gateways_for(caller).is_none()
             && caller.gateways_for(self).is_some()
-            && caller.connectivity.as_ref().is_some_and(|it| it.accepts_reverse_sessions)
+            && caller
+                .connectivity
+                .as_ref()
+                .is_some_and(|it| it.accepts_reverse_sessions)
     }
 }
 

@@ -97,7 +97,13 @@ impl DrainOptions {
 impl Drain {
     /// A drain without options.
     pub fn new(at: UnixMillis, duration_ms: u64, from: Traffic, to: Traffic) -> Self {
-        Self { at, duration_ms, from, to, options: DrainOptions::default() }
+        Self {
+            at,
+            duration_ms,
+            from,
+            to,
+            options: DrainOptions::default(),
+        }
     }
 
     /// When the traffic begins to return.
@@ -115,7 +121,9 @@ impl Drain {
     #[must_use]
     pub fn current(self, now: UnixMillis) -> Self {
         match self.expires_at() {
-            Some(at) if at <= now => Self::new(at, self.duration_ms, self.traffic(at), Traffic::ALL),
+            Some(at) if at <= now => {
+                Self::new(at, self.duration_ms, self.traffic(at), Traffic::ALL)
+            }
             _ => self,
         }
     }
@@ -128,7 +136,11 @@ impl Drain {
         }
         let (from, to) = (u64::from(self.from.0), u64::from(self.to.0));
         let moved = from.abs_diff(to) * elapsed / self.duration_ms.max(1) / STEP * STEP;
-        let now = if from < to { from + moved } else { from - moved };
+        let now = if from < to {
+            from + moved
+        } else {
+            from - moved
+        };
         u8::try_from(now).map_or(Traffic::ALL, Traffic::percent)
     }
 }
@@ -140,8 +152,15 @@ mod tests {
     #[test]
     fn traffic_changes_in_steps_to_the_target() {
         let drain = Drain::new(UnixMillis(1_000), 10_000, Traffic::ALL, Traffic::NONE);
-        let undrain = Drain { from: Traffic::percent(30), to: Traffic::ALL, ..drain };
-        let immediate = Drain { duration_ms: 0, ..drain };
+        let undrain = Drain {
+            from: Traffic::percent(30),
+            to: Traffic::ALL,
+            ..drain
+        };
+        let immediate = Drain {
+            duration_ms: 0,
+            ..drain
+        };
         // Time, remaining traffic of the drain, traffic of the undrain.
         for (now, drained, undrained) in [
             (0, 100, 30),
@@ -154,16 +173,32 @@ mod tests {
             (99_000, 0, 100),
         ] {
             let now = UnixMillis(now);
-            assert_eq!((drain.traffic(now).get(), undrain.traffic(now).get()), (drained, undrained), "{now}");
+            assert_eq!(
+                (drain.traffic(now).get(), undrain.traffic(now).get()),
+                (drained, undrained),
+                "{now}"
+            );
         }
         assert_eq!(immediate.traffic(UnixMillis(1_000)), Traffic::NONE);
     }
 
     #[test]
     fn expired_drain_returns_the_traffic_at_the_same_speed() {
-        let options = DrainOptions { expires_after_ms: Some(60_000), ..DrainOptions::default() };
-        let drain = Drain { options, ..Drain::new(UnixMillis(0), 10_000, Traffic::ALL, Traffic::NONE) };
-        for (now, expected) in [(5_000, 50), (59_999, 0), (60_000, 0), (65_000, 50), (70_000, 100)] {
+        let options = DrainOptions {
+            expires_after_ms: Some(60_000),
+            ..DrainOptions::default()
+        };
+        let drain = Drain {
+            options,
+            ..Drain::new(UnixMillis(0), 10_000, Traffic::ALL, Traffic::NONE)
+        };
+        for (now, expected) in [
+            (5_000, 50),
+            (59_999, 0),
+            (60_000, 0),
+            (65_000, 50),
+            (70_000, 100),
+        ] {
             let now = UnixMillis(now);
             assert_eq!(drain.current(now).traffic(now).get(), expected, "{now}");
         }
@@ -171,7 +206,10 @@ mod tests {
 
     #[test]
     fn traffic_is_serialized_as_percentage() {
-        assert_eq!(serde_json::from_str::<Traffic>("250").unwrap(), Traffic::ALL);
+        assert_eq!(
+            serde_json::from_str::<Traffic>("250").unwrap(),
+            Traffic::ALL
+        );
         assert_eq!(serde_json::to_string(&Traffic::percent(40)).unwrap(), "40");
         assert_eq!(Traffic::percent(40).to_string(), "40 %");
     }

@@ -75,7 +75,12 @@ pub enum Security {
 impl<const MAX: usize> Name<MAX> {
     /// Drops other characters, and the end of a long text.
     pub fn new(text: &str) -> Self {
-        Self(text.chars().filter(|c| is_name_character(*c) || *c == '*').take(MAX).collect())
+        Self(
+            text.chars()
+                .filter(|c| is_name_character(*c) || *c == '*')
+                .take(MAX)
+                .collect(),
+        )
     }
 
     /// The text.
@@ -87,12 +92,19 @@ impl<const MAX: usize> Name<MAX> {
 impl WorkloadId {
     /// A workload of which only the cluster can be known.
     pub fn unknown(cluster: Option<ClusterId>) -> Self {
-        Self { cluster, ..Self::default() }
+        Self {
+            cluster,
+            ..Self::default()
+        }
     }
 
     /// See [`Name::new`].
     pub fn new(cluster: Option<ClusterId>, namespace: &str, name: &str) -> Self {
-        Self { cluster, namespace: Name::new(namespace), name: Name::new(name) }
+        Self {
+            cluster,
+            namespace: Name::new(namespace),
+            name: Name::new(name),
+        }
     }
 }
 
@@ -109,14 +121,27 @@ impl Security {
 
 impl Edge {
     /// For a proxy that knows only the cluster of the server. The security is that of an east-west gateway.
-    pub fn to_import(source: WorkloadId, (service, target): &ImportKey, protocol: TrafficProtocol) -> Self {
+    pub fn to_import(
+        source: WorkloadId,
+        (service, target): &ImportKey,
+        protocol: TrafficProtocol,
+    ) -> Self {
         let security = match target {
             None => Security::Unknown,
             Some(_) if *target == source.cluster => Security::Plaintext,
             Some(_) => Security::Gateway,
         };
-        let (host, destination) = (Name::new(&service.host()), WorkloadId::unknown(target.clone()));
-        Self { source, host, destination, protocol, security }
+        let (host, destination) = (
+            Name::new(&service.host()),
+            WorkloadId::unknown(target.clone()),
+        );
+        Self {
+            source,
+            host,
+            destination,
+            protocol,
+            security,
+        }
     }
 
     /// The imported service and the cluster of the server. `None` for another host.
@@ -125,7 +150,10 @@ impl Edge {
             return None;
         }
         let (namespace, name) = self.service()?;
-        let service = ServiceId { namespace: namespace.parse().ok()?, name: name.parse().ok()? };
+        let service = ServiceId {
+            namespace: namespace.parse().ok()?,
+            name: name.parse().ok()?,
+        };
         Some((service, self.destination.cluster.clone()))
     }
 
@@ -139,7 +167,11 @@ impl Edge {
 
 /// Whether the proxy of a client reports the edge, so that the proxy of the server must not. A client with telemetry has a `description` in its
 /// certificate. An Envoy without telemetry reports only its traffic to imported services.
-pub fn is_reported_by_client(client: Option<&SpiffeId>, description: Option<&str>, host: &str) -> bool {
+pub fn is_reported_by_client(
+    client: Option<&SpiffeId>,
+    description: Option<&str>,
+    host: &str,
+) -> bool {
     let is_workload = client.is_some_and(|client| !client.is_gateway());
     description.is_some() || (is_workload && host.ends_with(IMPORT_SUFFIX))
 }

@@ -43,8 +43,14 @@ impl fmt::Display for EndpointId {
 
 /// A hash that is the same in all releases, because clusters exchange it.
 pub fn stable_hash(parts: &[&str]) -> u64 {
-    let digest = parts.iter().fold(Sha256::new(), |digest, part| digest.chain_update(part).chain_update([0]));
-    digest.finalize().first_chunk().copied().map_or(0, u64::from_be_bytes)
+    let digest = parts.iter().fold(Sha256::new(), |digest, part| {
+        digest.chain_update(part).chain_update([0])
+    });
+    digest
+        .finalize()
+        .first_chunk()
+        .copied()
+        .map_or(0, u64::from_be_bytes)
 }
 
 /// The conditions of an endpoint, best first.
@@ -91,7 +97,8 @@ impl EndpointClass {
     pub fn set_keeps_connections(&mut self, keeps: bool) {
         self.labels.remove(KEEPS_CONNECTIONS_LABEL);
         if keeps && self.labels.len() < MAX_ENDPOINT_LABELS {
-            self.labels.insert(KEEPS_CONNECTIONS_LABEL.to_owned(), "true".to_owned());
+            self.labels
+                .insert(KEEPS_CONNECTIONS_LABEL.to_owned(), "true".to_owned());
         }
     }
 
@@ -128,17 +135,25 @@ impl EndpointList {
     }
 
     /// The endpoints that get the traffic of a port.
-    pub fn serving(&self, port: NonZeroU16) -> impl Iterator<Item = (&EndpointId, &ListedEndpoint)> {
+    pub fn serving(
+        &self,
+        port: NonZeroU16,
+    ) -> impl Iterator<Item = (&EndpointId, &ListedEndpoint)> {
         let best = self.0.values().map(|endpoint| endpoint.state).min();
         let best = best.filter(|state| *state != EndpointState::NotReady);
-        self.0.iter().filter(move |(_, it)| Some(it.state) == best && it.class.ports.contains(&port))
+        self.0
+            .iter()
+            .filter(move |(_, it)| Some(it.state) == best && it.class.ports.contains(&port))
     }
 
     /// Approximate size in memory, in bytes.
     pub fn estimated_bytes(&self) -> usize {
         const ELEMENT: usize = 48;
         let class = |class: &Arc<EndpointClass>| {
-            let labels = class.labels.iter().map(|(key, value)| ELEMENT + key.len() + value.len());
+            let labels = class
+                .labels
+                .iter()
+                .map(|(key, value)| ELEMENT + key.len() + value.len());
             let identity = class.identity.as_ref().map_or(0, |id| id.to_string().len());
             ELEMENT + identity + labels.sum::<usize>() + 2 * class.ports.len()
         };

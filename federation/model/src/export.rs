@@ -254,7 +254,9 @@ impl Export {
 
     /// Ready endpoints in all zones.
     pub fn ready(&self) -> u32 {
-        self.localities.iter().fold(0, |sum, l| sum.saturating_add(l.ready))
+        self.localities
+            .iter()
+            .fold(0, |sum, l| sum.saturating_add(l.ready))
     }
 
     /// What the ready endpoints can take together; `None` if the service declares no capacity.
@@ -264,7 +266,9 @@ impl Export {
 
     /// All endpoints in all zones.
     pub fn total(&self) -> u32 {
-        self.localities.iter().fold(0, |sum, l| sum.saturating_add(l.total))
+        self.localities
+            .iter()
+            .fold(0, |sum, l| sum.saturating_add(l.total))
     }
 
     /// Approximate size in memory, in bytes.
@@ -282,26 +286,42 @@ impl Export {
         };
         let identities = match &self.mtls {
             MtlsMode::Gateway => 0,
-            MtlsMode::EndToEnd { identities } => {
-                identities.iter().map(|id| ELEMENT + id.to_string().len()).sum()
-            }
+            MtlsMode::EndToEnd { identities } => identities
+                .iter()
+                .map(|id| ELEMENT + id.to_string().len())
+                .sum(),
         };
         let port = |port: &ServicePort| {
             let name = port.name.as_ref().map_or(0, |name| name.as_str().len());
             ELEMENT + name + port.app_protocol.as_ref().map_or(0, String::len)
         };
         let endpoint = |endpoint: &Endpoint| {
-            let hostname = endpoint.hostname.as_ref().map_or(0, |hostname| hostname.as_str().len());
+            let hostname = endpoint
+                .hostname
+                .as_ref()
+                .map_or(0, |hostname| hostname.as_str().len());
             2 * ELEMENT + hostname + zone(endpoint.zone.as_ref())
         };
         let metadata = self.labels.iter().chain(&self.annotations);
-        texts([self.cluster.as_str(), self.service.namespace.as_str(), self.service.name.as_str()])
-            + self.traffic_distribution.as_ref().map_or(0, String::len)
+        texts([
+            self.cluster.as_str(),
+            self.service.namespace.as_str(),
+            self.service.name.as_str(),
+        ]) + self.traffic_distribution.as_ref().map_or(0, String::len)
             + self.ports.iter().map(port).sum::<usize>()
-            + metadata.map(|(key, value)| ELEMENT + key.len() + value.len()).sum::<usize>()
-            + self.localities.iter().map(|l| ELEMENT + zone(l.zone.as_ref())).sum::<usize>()
+            + metadata
+                .map(|(key, value)| ELEMENT + key.len() + value.len())
+                .sum::<usize>()
+            + self
+                .localities
+                .iter()
+                .map(|l| ELEMENT + zone(l.zone.as_ref()))
+                .sum::<usize>()
             + self.endpoints.iter().map(endpoint).sum::<usize>()
-            + self.endpoint_list.as_ref().map_or(0, EndpointList::estimated_bytes)
+            + self
+                .endpoint_list
+                .as_ref()
+                .map_or(0, EndpointList::estimated_bytes)
             + scope
             + identities
             + self
@@ -376,7 +396,9 @@ impl Export {
             ("endpoints", self.endpoints.len(), MAX_ENDPOINTS),
             (
                 "listed endpoints",
-                self.endpoint_list.as_ref().map_or(0, |list| list.endpoints().len()),
+                self.endpoint_list
+                    .as_ref()
+                    .map_or(0, |list| list.endpoints().len()),
                 MAX_LISTED_ENDPOINTS,
             ),
             ("clusters in the scope", scope, MAX_NAMES),

@@ -99,7 +99,9 @@ struct Evaluation<'e> {
 impl Ranking {
     /// Whether a capacity changes any share.
     pub fn spills_over(&self) -> bool {
-        self.exporters.iter().any(|exporter| exporter.share != exporter.preferred_share)
+        self.exporters
+            .iter()
+            .any(|exporter| exporter.share != exporter.preferred_share)
     }
 }
 
@@ -108,10 +110,16 @@ impl Caller<'_> {
     /// (KEP-1645) are left out. If TCP and UDP use the same number, the TCP port is used, because gateways support only
     /// TCP.
     pub fn rank(&self, view: &FederationView, service: &ServiceId, port: NonZeroU16) -> Ranking {
-        let Some(exports) = view.exports.get(service) else { return Ranking::default() };
+        let Some(exports) = view.exports.get(service) else {
+            return Ranking::default();
+        };
         let exports = || exports.values().map(AsRef::as_ref);
-        let Some(import) = Import::merge(exports()) else { return Ranking::default() };
-        let Some(port) = import_port(&import, port) else { return Ranking::default() };
+        let Some(import) = Import::merge(exports()) else {
+            return Ranking::default();
+        };
+        let Some(port) = import_port(&import, port) else {
+            return Ranking::default();
+        };
         self.rank_port(service, exports(), port)
     }
 
@@ -122,40 +130,69 @@ impl Caller<'_> {
         exports: impl IntoIterator<Item = &'e Export>,
         port: &ImportPort,
     ) -> Ranking {
-        let Evaluation { candidates, offers, rules, scope, panic_mode } =
-            self.evaluate(service, exports, port);
-        let next_change_at = candidates.iter().filter_map(|(_, candidate)| candidate.next_change_at).min();
+        let Evaluation {
+            candidates,
+            offers,
+            rules,
+            scope,
+            panic_mode,
+        } = self.evaluate(service, exports, port);
+        let next_change_at = candidates
+            .iter()
+            .filter_map(|(_, candidate)| candidate.next_change_at)
+            .min();
         let preferred = shares(&offers, rules);
         let spilled = self.loads.get(service).and_then(|load| {
             let limit = |(_, candidate): &(u8, Candidate<'_>)| {
                 let id = &candidate.export.cluster;
                 let room = load.room.get(id).copied().unwrap_or(Utilization::TARGET);
                 // Local clients come first, also before the servers have told the other clusters.
-                let room = if id == self.cluster { room.max(Utilization::TARGET) } else { room };
-                Some(Limit { capacity: candidate.capacity()?, room })
+                let room = if id == self.cluster {
+                    room.max(Utilization::TARGET)
+                } else {
+                    room
+                };
+                Some(Limit {
+                    capacity: candidate.capacity()?,
+                    room,
+                })
             };
-            if candidates.iter().any(|(_, candidate)| candidate.export.session_affinity.is_client_ip()) {
+            if candidates
+                .iter()
+                .any(|(_, candidate)| candidate.export.session_affinity.is_client_ip())
+            {
                 return None;
             }
-            spill::spill_over(load.demand, &offers, rules, &Vec::from_iter(candidates.iter().map(limit)))
+            spill::spill_over(
+                load.demand,
+                &offers,
+                rules,
+                &Vec::from_iter(candidates.iter().map(limit)),
+            )
         });
-        let shares = spilled.unwrap_or_else(|| preferred.clone()).into_iter().zip(preferred);
-        let exporters =
-            candidates.into_iter().zip(shares).map(|((tier, candidate), (share, preferred_share))| {
-                RankedExporter {
-                    cluster: candidate.export.cluster.clone(),
-                    tier,
-                    share,
-                    preferred_share,
-                    panic_mode: panic_mode && candidate.reason.is_last_resort(),
-                    reason: candidate.reason,
-                    paths: candidate.paths,
-                    round_trip: candidate.round_trip,
-                    ramp_up: candidate.ramp_up,
-                    lease_expired_at: candidate.lease_expired_at,
-                }
-            });
-        Ranking { exporters: exporters.collect(), policy: scope, next_change_at }
+        let shares = spilled
+            .unwrap_or_else(|| preferred.clone())
+            .into_iter()
+            .zip(preferred);
+        let exporters = candidates.into_iter().zip(shares).map(
+            |((tier, candidate), (share, preferred_share))| RankedExporter {
+                cluster: candidate.export.cluster.clone(),
+                tier,
+                share,
+                preferred_share,
+                panic_mode: panic_mode && candidate.reason.is_last_resort(),
+                reason: candidate.reason,
+                paths: candidate.paths,
+                round_trip: candidate.round_trip,
+                ramp_up: candidate.ramp_up,
+                lease_expired_at: candidate.lease_expired_at,
+            },
+        );
+        Ranking {
+            exporters: exporters.collect(),
+            policy: scope,
+            next_change_at,
+        }
     }
 
     fn evaluate<'e>(
@@ -166,15 +203,30 @@ impl Caller<'_> {
     ) -> Evaluation<'e> {
         let (scope, policy) = self.inputs.policy(service).unzip();
         let evaluator = Evaluator::new(self, policy);
-        let exports = exports.into_iter().filter(|export| port.clusters.contains(&export.cluster));
+        let exports = exports
+            .into_iter()
+            .filter(|export| port.clusters.contains(&export.cluster));
         let candidates = assign_tiers(exports.map(|export| evaluator.evaluate(export)).collect());
-        let healthy = candidates.iter().filter(|(_, candidate)| candidate.is_healthy()).count();
+        let healthy = candidates
+            .iter()
+            .filter(|(_, candidate)| candidate.is_healthy())
+            .count();
         let panic_mode = healthy < usize::from(evaluator.policy().min_clusters);
         let offer = |(tier, candidate): &(u8, Candidate<'_>)| {
-            if panic_mode { candidate.offer_in_panic_mode() } else { candidate.offer(*tier) }
+            if panic_mode {
+                candidate.offer_in_panic_mode()
+            } else {
+                candidate.offer(*tier)
+            }
         };
         let offers = candidates.iter().map(offer).collect();
-        Evaluation { candidates, offers, rules: Rules::of(evaluator.policy()), scope, panic_mode }
+        Evaluation {
+            candidates,
+            offers,
+            rules: Rules::of(evaluator.policy()),
+            scope,
+            panic_mode,
+        }
     }
 
     /// Whether drains and policies allow calls to `service` in `exporter`, regardless of its health.
@@ -188,7 +240,12 @@ impl Caller<'_> {
 }
 
 fn import_port(import: &Import, port: NonZeroU16) -> Option<&ImportPort> {
-    let of = |protocol| import.ports.iter().find(|p| p.port.port == port && p.port.protocol == protocol);
+    let of = |protocol| {
+        import
+            .ports
+            .iter()
+            .find(|p| p.port.port == port && p.port.protocol == protocol)
+    };
     of(Protocol::Tcp).or_else(|| of(Protocol::Udp))
 }
 

@@ -30,7 +30,8 @@ pub struct FailoverInputs {
 impl FailoverInputs {
     /// The clusters whose gateways are reachable again, compared with `earlier`.
     pub fn recovered<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a ClusterId> {
-        let is_reachable = |inputs: &Self, cluster| inputs.links.get(cluster).is_none_or(Link::is_reachable);
+        let is_reachable =
+            |inputs: &Self, cluster| inputs.links.get(cluster).is_none_or(Link::is_reachable);
         self.links
             .keys()
             .filter(move |cluster| is_reachable(self, cluster) && !is_reachable(earlier, cluster))
@@ -42,8 +43,11 @@ impl FailoverInputs {
         if self.policies.is_empty() {
             return None;
         }
-        let scopes =
-            [Scope::Service(service.clone()), Scope::Namespace(service.namespace.clone()), Scope::All];
+        let scopes = [
+            Scope::Service(service.clone()),
+            Scope::Namespace(service.namespace.clone()),
+            Scope::All,
+        ];
         scopes.into_iter().find_map(|scope| {
             let policy = self.policies.get(&scope)?;
             Some((scope, policy))
@@ -58,10 +62,20 @@ impl FailoverInputs {
                 Order::Clusters(clusters) => clusters.len(),
                 Order::Weights(weights) => weights.len(),
             };
-            clusters.max(policy.allowed_regions.as_ref().map_or(0, |regions| regions.len()))
+            clusters.max(
+                policy
+                    .allowed_regions
+                    .as_ref()
+                    .map_or(0, |regions| regions.len()),
+            )
         };
         let most_names = self.policies.values().map(names).max().unwrap_or(0);
-        let most_relays = self.links.values().map(|link| link.relays.len()).max().unwrap_or(0);
+        let most_relays = self
+            .links
+            .values()
+            .map(|link| link.relays.len())
+            .max()
+            .unwrap_or(0);
         check_limits(&[
             ("relays of a link", most_relays, MAX_RELAYS),
             ("measured clusters", self.links.len(), MAX_LINKS),
@@ -77,23 +91,44 @@ mod tests {
 
     #[test]
     fn most_specific_policy_applies() {
-        let policy = |threshold| FailoverPolicy { threshold, ..FailoverPolicy::default() };
+        let policy = |threshold| FailoverPolicy {
+            threshold,
+            ..FailoverPolicy::default()
+        };
         let policies = [("*", 10), ("shop/*", 20), ("shop/catalog", 30)];
-        let policies = policies.map(|(scope, threshold)| (scope.parse().unwrap(), policy(threshold)));
-        let inputs = FailoverInputs { policies: policies.into(), ..FailoverInputs::default() };
+        let policies =
+            policies.map(|(scope, threshold)| (scope.parse().unwrap(), policy(threshold)));
+        let inputs = FailoverInputs {
+            policies: policies.into(),
+            ..FailoverInputs::default()
+        };
         for (service, expected) in [("shop/catalog", 30), ("shop/cart", 20), ("demo/echo", 10)] {
             let found = inputs.policy(&service.parse().unwrap()).unwrap().1;
             assert_eq!(found.threshold, expected, "{service}");
         }
-        assert_eq!(FailoverInputs::default().policy(&"shop/cart".parse().unwrap()), None);
+        assert_eq!(
+            FailoverInputs::default().policy(&"shop/cart".parse().unwrap()),
+            None
+        );
     }
 
     #[test]
     fn oversized_policy_is_rejected() {
-        let clusters: Vec<ClusterId> = (0..=MAX_NAMED).map(|n| format!("c{n}").parse().unwrap()).collect();
-        let policy = FailoverPolicy { order: Order::Clusters(clusters), ..FailoverPolicy::default() };
-        let inputs = FailoverInputs { policies: [(Scope::All, policy)].into(), ..FailoverInputs::default() };
-        assert!(matches!(inputs.check_bounds(), Err(Rejection::TooMany { .. })));
+        let clusters: Vec<ClusterId> = (0..=MAX_NAMED)
+            .map(|n| format!("c{n}").parse().unwrap())
+            .collect();
+        let policy = FailoverPolicy {
+            order: Order::Clusters(clusters),
+            ..FailoverPolicy::default()
+        };
+        let inputs = FailoverInputs {
+            policies: [(Scope::All, policy)].into(),
+            ..FailoverInputs::default()
+        };
+        assert!(matches!(
+            inputs.check_bounds(),
+            Err(Rejection::TooMany { .. })
+        ));
         assert_eq!(FailoverInputs::default().check_bounds(), Ok(()));
     }
 }

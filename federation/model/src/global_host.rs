@@ -57,13 +57,19 @@ impl GlobalHost {
 
     /// The entry of `entries` with the most specific name that covers this one.
     pub fn find_in<'a, T>(&self, entries: &'a BTreeMap<Self, T>) -> Option<(&'a Self, &'a T)> {
-        self.patterns().find_map(|pattern| entries.get_key_value(&pattern))
+        self.patterns()
+            .find_map(|pattern| entries.get_key_value(&pattern))
     }
 
     /// The name itself, and then the wildcards that cover it, the most specific first.
     pub fn patterns(&self) -> impl Iterator<Item = Self> {
-        let parents = self.0.match_indices('.').filter_map(|(at, _)| self.0.get(at..));
-        let wildcards = parents.map(|parent| Self(format!("*{parent}"))).filter(move |it| it != self);
+        let parents = self
+            .0
+            .match_indices('.')
+            .filter_map(|(at, _)| self.0.get(at..));
+        let wildcards = parents
+            .map(|parent| Self(format!("*{parent}")))
+            .filter(move |it| it != self);
         std::iter::once(self.clone()).chain(wildcards)
     }
 }
@@ -80,9 +86,16 @@ impl FromStr for GlobalHost {
     fn from_str(text: &str) -> Result<Self, InvalidId> {
         let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
         if name.len() > MAX_NAME {
-            return Err(InvalidId::TooLong { kind: KIND, len: name.len(), max: MAX_NAME });
+            return Err(InvalidId::TooLong {
+                kind: KIND,
+                len: name.len(),
+                max: MAX_NAME,
+            });
         }
-        name.strip_prefix("*.").unwrap_or(&name).split('.').try_for_each(|label| check_label(KIND, label))?;
+        name.strip_prefix("*.")
+            .unwrap_or(&name)
+            .split('.')
+            .try_for_each(|label| check_label(KIND, label))?;
         Ok(Self(name))
     }
 }
@@ -113,16 +126,33 @@ mod tests {
 
     #[test]
     fn host_is_normalized_or_rejected() {
-        assert_eq!(parse::<GlobalHost>("WWW.Example.com.").as_str(), "www.example.com");
-        for wrong in ["", "*", ".", "a..b", "a.*.b", "*a.b", "-a.b", "a b", &["a"; 128].join(".")] {
+        assert_eq!(
+            parse::<GlobalHost>("WWW.Example.com.").as_str(),
+            "www.example.com"
+        );
+        for wrong in [
+            "",
+            "*",
+            ".",
+            "a..b",
+            "a.*.b",
+            "*a.b",
+            "-a.b",
+            "a b",
+            &["a"; 128].join("."),
+        ] {
             assert!(wrong.parse::<GlobalHost>().is_err(), "{wrong}");
         }
     }
 
     #[test]
     fn most_specific_pattern_comes_first() {
-        let patterns = |host: &str| Vec::from_iter(parse::<GlobalHost>(host).patterns().map(String::from));
-        assert_eq!(patterns("a.example.com"), ["a.example.com", "*.example.com", "*.com"]);
+        let patterns =
+            |host: &str| Vec::from_iter(parse::<GlobalHost>(host).patterns().map(String::from));
+        assert_eq!(
+            patterns("a.example.com"),
+            ["a.example.com", "*.example.com", "*.com"]
+        );
         assert_eq!(patterns("*.example.com"), ["*.example.com", "*.com"]);
     }
 }

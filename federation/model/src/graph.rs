@@ -60,15 +60,26 @@ impl Traffic {
         self.rates.add(stats, interval_ms);
         self.protocols.insert(edge.protocol);
         self.security = self.security.min(edge.security);
-        let clusters = edge.source.cluster.as_ref().zip(edge.destination.cluster.as_ref());
+        let clusters = edge
+            .source
+            .cluster
+            .as_ref()
+            .zip(edge.destination.cluster.as_ref());
         self.crosses_clusters |= clusters.is_some_and(|(from, to)| from != to);
     }
 }
 
 impl<'a> Graph<'a> {
     /// Adds up all edges, or those with an end in one `cluster`.
-    pub fn new(clusters: &'a [TrafficReport], grouping: Grouping, cluster: Option<&ClusterId>) -> Self {
-        let grouper = Grouper::new(grouping, all_edges(clusters).map(|(edge, stats, _)| (edge, stats)));
+    pub fn new(
+        clusters: &'a [TrafficReport],
+        grouping: Grouping,
+        cluster: Option<&ClusterId>,
+    ) -> Self {
+        let grouper = Grouper::new(
+            grouping,
+            all_edges(clusters).map(|(edge, stats, _)| (edge, stats)),
+        );
         let mut graph = Self::default();
         for (edge, stats, interval_ms) in all_edges(clusters) {
             let (from, to) = (&edge.source.cluster, &edge.destination.cluster);
@@ -76,7 +87,11 @@ impl<'a> Graph<'a> {
                 continue;
             }
             let (source, destination) = grouper.ends(edge);
-            graph.edges.entry((source, destination)).or_default().add(edge, stats, interval_ms);
+            graph
+                .edges
+                .entry((source, destination))
+                .or_default()
+                .add(edge, stats, interval_ms);
             let source = graph.nodes.entry(source).or_default();
             source.outbound.add(edge, stats, interval_ms);
             source.clusters.extend(from.clone());
@@ -90,12 +105,18 @@ impl<'a> Graph<'a> {
 
 /// Each edge with its calls, and the milliseconds that they cover.
 pub fn all_edges(clusters: &[TrafficReport]) -> impl Iterator<Item = (&Edge, &TrafficStats, u32)> {
-    clusters
-        .iter()
-        .flat_map(|cluster| cluster.edges.iter().map(|(edge, stats)| (&**edge, stats, cluster.interval_ms)))
+    clusters.iter().flat_map(|cluster| {
+        cluster
+            .edges
+            .iter()
+            .map(|(edge, stats)| (&**edge, stats, cluster.interval_ms))
+    })
 }
 
-fn serialize_figures<S: serde::Serializer>(rates: &Rates, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_figures<S: serde::Serializer>(
+    rates: &Rates,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     rates.figures().serialize(serializer)
 }
 

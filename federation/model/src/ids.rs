@@ -53,9 +53,13 @@ pub enum InvalidId {
 
 /// Checks an RFC 1123 label: 1 to 63 of `[a-z0-9-]`, starting and ending with a letter or digit.
 pub fn check_label(kind: &'static str, text: &str) -> Result<(), InvalidId> {
-    check_chars(kind, text, MAX_LABEL, "lower-case letters, digits and '-'", |c| {
-        c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-'
-    })?;
+    check_chars(
+        kind,
+        text,
+        MAX_LABEL,
+        "lower-case letters, digits and '-'",
+        |c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-',
+    )?;
     let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
     if edge(text.chars().next()) && edge(text.chars().next_back()) {
         Ok(())
@@ -75,19 +79,32 @@ pub(crate) fn check_chars(
         return Err(InvalidId::Empty { kind });
     }
     if text.len() > max {
-        return Err(InvalidId::TooLong { kind, len: text.len(), max });
+        return Err(InvalidId::TooLong {
+            kind,
+            len: text.len(),
+            max,
+        });
     }
     match text.char_indices().find(|(_, c)| !accept(*c)) {
-        Some((at, found)) => Err(InvalidId::Character { kind, found, at, allowed }),
+        Some((at, found)) => Err(InvalidId::Character {
+            kind,
+            found,
+            at,
+            allowed,
+        }),
         None => Ok(()),
     }
 }
 
 /// Checks a zone or region: 1 to 63 of `[A-Za-z0-9._-]`, like Kubernetes label values.
 fn check_topology(kind: &'static str, text: &str) -> Result<(), InvalidId> {
-    check_chars(kind, text, MAX_LABEL, "letters, digits, '-', '_' and '.'", |c| {
-        c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
-    })
+    check_chars(
+        kind,
+        text,
+        MAX_LABEL,
+        "letters, digits, '-', '_' and '.'",
+        |c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'),
+    )
 }
 
 /// Checks a host name: 1 to 254 of `[A-Za-z0-9._-]`, which leaves room for a final dot.
@@ -99,8 +116,18 @@ fn check_host(kind: &'static str, text: &str) -> Result<(), InvalidId> {
 
 /// Checks an instance id: 32 lower-case hex digits.
 fn check_instance(kind: &'static str, text: &str) -> Result<(), InvalidId> {
-    check_chars(kind, text, 32, "hex digits", |c| matches!(c, '0'..='9' | 'a'..='f'))?;
-    if text.len() == 32 { Ok(()) } else { Err(InvalidId::Edge { kind }) }
+    check_chars(
+        kind,
+        text,
+        32,
+        "hex digits",
+        |c| matches!(c, '0'..='9' | 'a'..='f'),
+    )?;
+    if text.len() == 32 {
+        Ok(())
+    } else {
+        Err(InvalidId::Edge { kind })
+    }
 }
 
 macro_rules! text_id {
@@ -244,9 +271,14 @@ impl FromStr for ServiceId {
     type Err = InvalidServiceId;
     fn from_str(text: &str) -> Result<Self, InvalidServiceId> {
         let Some((namespace, name)) = text.split_once('/') else {
-            return Err(InvalidServiceId::NoSlash(text.chars().take(MAX_LABEL).collect()));
+            return Err(InvalidServiceId::NoSlash(
+                text.chars().take(MAX_LABEL).collect(),
+            ));
         };
-        Ok(Self { namespace: namespace.parse()?, name: name.parse()? })
+        Ok(Self {
+            namespace: namespace.parse()?,
+            name: name.parse()?,
+        })
     }
 }
 
@@ -339,7 +371,10 @@ impl UnixMillis {
 /// Formats seconds since the Unix epoch as in RFC 3339.
 pub fn format_unix_seconds(seconds: i64) -> String {
     let time = time::OffsetDateTime::from_unix_timestamp(seconds).ok();
-    let text = time.and_then(|time| time.format(&time::format_description::well_known::Rfc3339).ok());
+    let text = time.and_then(|time| {
+        time.format(&time::format_description::well_known::Rfc3339)
+            .ok()
+    });
     text.unwrap_or_else(|| seconds.to_string())
 }
 

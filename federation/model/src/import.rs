@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::export::{Export, ExportKind, InternalTrafficPolicy, Protocol, ServicePort, SessionAffinity};
+use crate::export::{
+    Export, ExportKind, InternalTrafficPolicy, Protocol, ServicePort, SessionAffinity,
+};
 use crate::ids::{ClusterId, ServiceId};
 
 /// An imported service. Where exporters conflict, the oldest export wins.
@@ -94,7 +96,10 @@ impl Import {
         let mut conflicts: BTreeMap<Conflict, BTreeSet<ClusterId>> = BTreeMap::new();
         for other in &exports {
             for conflict in conflicts_of(oldest, other) {
-                conflicts.entry(conflict).or_default().insert(other.cluster.clone());
+                conflicts
+                    .entry(conflict)
+                    .or_default()
+                    .insert(other.cluster.clone());
             }
         }
 
@@ -136,14 +141,23 @@ fn conflicts_of(oldest: &Export, other: &Export) -> impl Iterator<Item = Conflic
             same_affinity && other.session_affinity != oldest.session_affinity,
             Conflict::SessionAffinityConfigConflict,
         ),
-        (other.annotations != oldest.annotations, Conflict::AnnotationsConflict),
+        (
+            other.annotations != oldest.annotations,
+            Conflict::AnnotationsConflict,
+        ),
         (other.labels != oldest.labels, Conflict::LabelsConflict),
         (
             other.internal_traffic_policy != oldest.internal_traffic_policy,
             Conflict::InternalTrafficPolicyConflict,
         ),
-        (other.traffic_distribution != oldest.traffic_distribution, Conflict::TrafficDistributionConflict),
-        (headless && families_known && other.ip_families != oldest.ip_families, Conflict::IPFamilyConflict),
+        (
+            other.traffic_distribution != oldest.traffic_distribution,
+            Conflict::TrafficDistributionConflict,
+        ),
+        (
+            headless && families_known && other.ip_families != oldest.ip_families,
+            Conflict::IPFamilyConflict,
+        ),
     ]
     .into_iter()
     .filter_map(|(differs, conflict)| differs.then_some(conflict))
@@ -155,7 +169,8 @@ fn merge_ports(oldest_first: &[&Export]) -> Vec<ImportPort> {
     let mut merged: Vec<ImportPort> = Vec::new();
     for export in oldest_first {
         for port in &export.ports {
-            let is_same = |m: &ImportPort| (m.port.protocol, m.port.port) == (port.protocol, port.port);
+            let is_same =
+                |m: &ImportPort| (m.port.protocol, m.port.port) == (port.protocol, port.port);
             let has_new_name = merged.iter().all(|merged| merged.port.name != port.name);
             if let Some(same) = merged.iter_mut().find(|merged| is_same(merged)) {
                 if same.clusters.last() != Some(&export.cluster) {
@@ -165,7 +180,10 @@ fn merge_ports(oldest_first: &[&Export]) -> Vec<ImportPort> {
                     same.port.name.clone_from(&port.name);
                 }
             } else if has_new_name {
-                merged.push(ImportPort { port: port.clone(), clusters: vec![export.cluster.clone()] });
+                merged.push(ImportPort {
+                    port: port.clone(),
+                    clusters: vec![export.cluster.clone()],
+                });
             }
         }
     }
@@ -179,7 +197,12 @@ fn port_set(export: &Export) -> BTreeSet<(Option<&str>, Protocol, u16, Option<&s
         .iter()
         .map(|p| {
             let (protocol, port) = key(p);
-            (p.name.as_ref().map(|n| n.as_str()), protocol, port, p.app_protocol.as_deref())
+            (
+                p.name.as_ref().map(|n| n.as_str()),
+                protocol,
+                port,
+                p.app_protocol.as_deref(),
+            )
         })
         .collect()
 }

@@ -26,7 +26,10 @@ pub enum ItemKey {
 
 /// An item of the catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::large_enum_variant, reason = "items exist only on their way to a view")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "items exist only on their way to a view"
+)]
 pub enum Item {
     /// A cluster.
     Cluster(Cluster),

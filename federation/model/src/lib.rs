@@ -84,8 +84,8 @@ pub use export::{Export, ExportKind, ExportScope, MtlsMode, ServicePort};
 pub use failover_inputs::FailoverInputs;
 pub use global_host::GlobalHost;
 pub use ids::{
-    ClusterId, Generation, Incarnation, InstanceId, Namespace, NetworkId, PortName, Region, Revision,
-    ServerId, ServiceId, ServiceName, SessionNumber, StreamId, UnixMillis, Zone,
+    ClusterId, Generation, Incarnation, InstanceId, Namespace, NetworkId, PortName, Region,
+    Revision, ServerId, ServiceId, ServiceName, SessionNumber, StreamId, UnixMillis, Zone,
 };
 pub use import::{Import, ImportPort};
 pub use ip_family::IpFamily;

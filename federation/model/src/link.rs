@@ -59,7 +59,12 @@ impl Link {
     /// The link after `measured` at `now`. Equal to `previous` if nothing changed by a full step.
     #[must_use]
     pub fn update(previous: Option<&Self>, measured: &LinkMeasurement, now: UnixMillis) -> Self {
-        let LinkMeasurement { reachable, round_trip, loss_percent, relays } = measured;
+        let LinkMeasurement {
+            reachable,
+            round_trip,
+            loss_percent,
+            relays,
+        } = measured;
         let known = previous.and_then(|previous| previous.round_trip);
         let recovery = previous.map_or(Recovery::Stable, |previous| previous.recovery);
         let recovery = match recovery.observe(*reachable, now) {
@@ -83,14 +88,27 @@ impl Link {
         let unchanged = |reported: &u8| {
             reported.abs_diff(*loss_percent) < LOSS_STEP && (*reported == 0) == (*loss_percent == 0)
         };
-        let reported = previous.map(|previous| previous.loss_percent).filter(unchanged);
-        let relays = order_relays(relays, previous.and_then(|previous| previous.relays.first()));
-        Self { round_trip, loss_percent: reported.unwrap_or(*loss_percent).min(100), recovery, relays }
+        let reported = previous
+            .map(|previous| previous.loss_percent)
+            .filter(unchanged);
+        let relays = order_relays(
+            relays,
+            previous.and_then(|previous| previous.relays.first()),
+        );
+        Self {
+            round_trip,
+            loss_percent: reported.unwrap_or(*loss_percent).min(100),
+            recovery,
+            relays,
+        }
     }
 
     /// False if only relays work, and `path` is not one of them.
     pub fn may_use(&self, path: &Path) -> bool {
-        self.relays.is_empty() || path.relay().is_some_and(|relay| self.relays.contains(relay))
+        self.relays.is_empty()
+            || path
+                .relay()
+                .is_some_and(|relay| self.relays.contains(relay))
     }
 
     /// Whether any gateway of the other cluster is reachable.
@@ -100,14 +118,25 @@ impl Link {
 }
 
 /// The preferred relay, and then the others by name.
-fn order_relays(measured: &BTreeMap<ClusterId, Duration>, preferred: Option<&ClusterId>) -> Vec<ClusterId> {
-    let Some((nearest, fastest)) = measured.iter().min_by_key(|(_, round_trip)| **round_trip) else {
+fn order_relays(
+    measured: &BTreeMap<ClusterId, Duration>,
+    preferred: Option<&ClusterId>,
+) -> Vec<ClusterId> {
+    let Some((nearest, fastest)) = measured.iter().min_by_key(|(_, round_trip)| **round_trip)
+    else {
         return Vec::new();
     };
     let limit = *fastest + *fastest / 4 + RELAY_TOLERANCE;
-    let is_near = |relay: &&ClusterId| measured.get(*relay).is_some_and(|round_trip| *round_trip <= limit);
+    let is_near = |relay: &&ClusterId| {
+        measured
+            .get(*relay)
+            .is_some_and(|round_trip| *round_trip <= limit)
+    };
     let first = preferred.filter(is_near).unwrap_or(nearest);
-    std::iter::once(first).chain(measured.keys().filter(|relay| *relay != first)).cloned().collect()
+    std::iter::once(first)
+        .chain(measured.keys().filter(|relay| *relay != first))
+        .cloned()
+        .collect()
 }
 
 #[cfg(test)]
@@ -125,7 +154,11 @@ mod tests {
     }
 
     fn unreachable(loss_percent: u8) -> LinkMeasurement {
-        LinkMeasurement { reachable: false, loss_percent, ..LinkMeasurement::default() }
+        LinkMeasurement {
+            reachable: false,
+            loss_percent,
+            ..LinkMeasurement::default()
+        }
     }
 
     #[test]
@@ -146,10 +179,23 @@ mod tests {
     fn link_keeps_round_trip_while_down() {
         let up = Link::update(None, &measured(180, 0), UnixMillis(1));
         let down = Link::update(Some(&up), &unreachable(40), UnixMillis(6));
-        assert_eq!((down.is_reachable(), down.recovery), (false, Recovery::Down { since: UnixMillis(6) }));
+        assert_eq!(
+            (down.is_reachable(), down.recovery),
+            (
+                false,
+                Recovery::Down {
+                    since: UnixMillis(6)
+                }
+            )
+        );
         assert_eq!(down.round_trip, up.round_trip);
         let recovered = Link::update(Some(&down), &measured(180, 30), UnixMillis(7));
-        assert_eq!(recovered.recovery, Recovery::Recovered { since: UnixMillis(7) });
+        assert_eq!(
+            recovered.recovery,
+            Recovery::Recovered {
+                since: UnixMillis(7)
+            }
+        );
     }
 
     #[test]
@@ -157,14 +203,24 @@ mod tests {
         let mut link = None;
         for (north, south, expected) in [(90, 80, "south"), (78, 80, "south"), (50, 80, "north")] {
             let relays = [("north", north), ("south", south)];
-            let relays =
-                relays.map(|(id, millis)| (id.parse().unwrap(), Duration::from_millis(millis))).into();
-            let next =
-                Link::update(link.as_ref(), &LinkMeasurement { relays, ..measured(80, 0) }, UnixMillis(1));
+            let relays = relays
+                .map(|(id, millis)| (id.parse().unwrap(), Duration::from_millis(millis)))
+                .into();
+            let next = Link::update(
+                link.as_ref(),
+                &LinkMeasurement {
+                    relays,
+                    ..measured(80, 0)
+                },
+                UnixMillis(1),
+            );
             assert_eq!((next.relays[0].as_str(), next.relays.len()), (expected, 2));
             link = Some(next);
         }
-        assert_eq!(Link::update(link.as_ref(), &measured(80, 0), UnixMillis(2)).relays, []);
+        assert_eq!(
+            Link::update(link.as_ref(), &measured(80, 0), UnixMillis(2)).relays,
+            []
+        );
     }
 
     #[test]

@@ -31,7 +31,9 @@ impl LinkCounters {
             sent_bytes: self.sent_bytes.saturating_add(other.sent_bytes),
             received_bytes: self.received_bytes.saturating_add(other.received_bytes),
             sent_segments: self.sent_segments.saturating_add(other.sent_segments),
-            retransmitted_segments: self.retransmitted_segments.saturating_add(other.retransmitted_segments),
+            retransmitted_segments: self
+                .retransmitted_segments
+                .saturating_add(other.retransmitted_segments),
         }
     }
 
@@ -83,9 +85,10 @@ impl Flows {
         if counters == LinkCounters::default() {
             return;
         }
-        for (from, to, bytes) in
-            [(cluster, peer, counters.sent_bytes), (peer, cluster, counters.received_bytes)]
-        {
+        for (from, to, bytes) in [
+            (cluster, peer, counters.sent_bytes),
+            (peer, cluster, counters.received_bytes),
+        ] {
             let flow = self.entry(from, to);
             flow.at_gateways = flow.at_gateways.max(bytes.div_ceil(WINDOW_SECONDS));
         }
@@ -103,9 +106,13 @@ impl Flows {
         if caller == target || !calls.has_calls() {
             return;
         }
-        for (from, to, bytes) in [(caller, target, calls.bytes_sent), (target, caller, calls.bytes_received)]
-        {
-            let per_second = bytes.saturating_mul(1_000).div_ceil(interval_ms.max(1).into());
+        for (from, to, bytes) in [
+            (caller, target, calls.bytes_sent),
+            (target, caller, calls.bytes_received),
+        ] {
+            let per_second = bytes
+                .saturating_mul(1_000)
+                .div_ceil(interval_ms.max(1).into());
             let flow = self.entry(from, to);
             flow.at_clients = flow.at_clients.saturating_add(per_second);
         }
@@ -125,10 +132,19 @@ mod tests {
     fn flow_counts_bytes_once_that_several_proxies_report() {
         let (east, west, mut flows) = (parse("east"), parse("west"), Flows::default());
         let figures = |flows: &Flows| {
-            Vec::from_iter(flows.0.values().map(|it| (it.bytes_per_second(), it.retransmitted_ppm)))
+            Vec::from_iter(
+                flows
+                    .0
+                    .values()
+                    .map(|it| (it.bytes_per_second(), it.retransmitted_ppm)),
+            )
         };
         flows.add_link(&west, &east, LinkCounters::default());
-        assert_eq!(figures(&flows), [], "gateways of earlier releases report zeros");
+        assert_eq!(
+            figures(&flows),
+            [],
+            "gateways of earlier releases report zeros"
+        );
 
         let counters = LinkCounters {
             sent_bytes: 600,
@@ -137,8 +153,19 @@ mod tests {
             retransmitted_segments: 6,
         };
         flows.add_link(&east, &west, counters);
-        flows.add_link(&west, &east, LinkCounters { received_bytes: 600, ..LinkCounters::default() });
-        let calls = TrafficStats { bytes_sent: 8, bytes_received: 90, ..TrafficStats::default() };
+        flows.add_link(
+            &west,
+            &east,
+            LinkCounters {
+                received_bytes: 600,
+                ..LinkCounters::default()
+            },
+        );
+        let calls = TrafficStats {
+            bytes_sent: 8,
+            bytes_received: 90,
+            ..TrafficStats::default()
+        };
         flows.add_calls(&east, &west, &calls, 1_000);
         flows.add_calls(&east, &east, &calls, 1_000);
         assert_eq!(figures(&flows), [(10, Some(30_000)), (100, None)]);

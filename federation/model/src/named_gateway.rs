@@ -35,7 +35,13 @@ pub struct NamedGateway {
 impl NamedGateway {
     /// A name with weight 1, and without a zone or addresses.
     pub fn new(host: GatewayHost, port: NonZeroU16) -> Self {
-        Self { host, port, zone: None, weight: 1, published: BTreeSet::new() }
+        Self {
+            host,
+            port,
+            zone: None,
+            weight: 1,
+            published: BTreeSet::new(),
+        }
     }
 
     fn socket_address(&self, ip: IpAddr) -> SocketAddr {
@@ -43,7 +49,11 @@ impl NamedGateway {
     }
 
     fn gateway_at(&self, ip: IpAddr) -> Gateway {
-        Gateway { address: self.socket_address(ip), zone: self.zone.clone(), weight: self.weight }
+        Gateway {
+            address: self.socket_address(ip),
+            zone: self.zone.clone(),
+            weight: self.weight,
+        }
     }
 
     /// The addresses that this name had in an earlier registration.
@@ -51,10 +61,17 @@ impl NamedGateway {
         if last.named_gateways.is_empty() {
             // Earlier releases store only addresses.
             let addresses = last.gateways.iter().map(|gateway| gateway.address);
-            return addresses.filter(|it| it.port() == self.port.get()).map(|it| it.ip()).collect();
+            return addresses
+                .filter(|it| it.port() == self.port.get())
+                .map(|it| it.ip())
+                .collect();
         }
-        let same = last.named_gateways.iter().find(|named| named.host == self.host);
-        same.map(|named| named.published.clone()).unwrap_or_default()
+        let same = last
+            .named_gateways
+            .iter()
+            .find(|named| named.host == self.host);
+        same.map(|named| named.published.clone())
+            .unwrap_or_default()
     }
 }
 
@@ -80,12 +97,24 @@ impl OwnGateways {
     pub fn resolve(mut self, answers: &HostAddresses, last: Option<&Cluster>) -> Self {
         for named in &mut self.named {
             named.published = answers.get(&named.host).cloned().unwrap_or_default();
-            self.addresses.extend(named.published.iter().map(|ip| named.gateway_at(*ip)));
+            self.addresses
+                .extend(named.published.iter().map(|ip| named.gateway_at(*ip)));
         }
-        for named in self.named.iter_mut().filter(|named| named.published.is_empty()) {
-            let mut kept = last.map(|last| named.published_in(last)).unwrap_or_default();
-            kept.retain(|ip| self.addresses.iter().all(|other| other.address != named.socket_address(*ip)));
-            self.addresses.extend(kept.iter().map(|ip| named.gateway_at(*ip)));
+        for named in self
+            .named
+            .iter_mut()
+            .filter(|named| named.published.is_empty())
+        {
+            let mut kept = last
+                .map(|last| named.published_in(last))
+                .unwrap_or_default();
+            kept.retain(|ip| {
+                self.addresses
+                    .iter()
+                    .all(|other| other.address != named.socket_address(*ip))
+            });
+            self.addresses
+                .extend(kept.iter().map(|ip| named.gateway_at(*ip)));
             named.published = kept;
         }
         self.addresses.truncate(MAX_GATEWAYS);
@@ -105,18 +134,36 @@ impl Cluster {
     ) -> Self {
         let mut resolved = self.clone();
         for named in &self.named_gateways {
-            let Some(answer) = answers.get(&named.host) else { continue };
-            if !answer.iter().all(|ip| is_unreachable(named.socket_address(*ip))) {
-                for replaced in named.published.difference(answer).map(|ip| named.gateway_at(*ip)) {
+            let Some(answer) = answers.get(&named.host) else {
+                continue;
+            };
+            if !answer
+                .iter()
+                .all(|ip| is_unreachable(named.socket_address(*ip)))
+            {
+                for replaced in named
+                    .published
+                    .difference(answer)
+                    .map(|ip| named.gateway_at(*ip))
+                {
                     // Only one entry, because another name or a fixed gateway can have the same address.
-                    if let Some(index) = resolved.gateways.iter().position(|gateway| *gateway == replaced) {
+                    if let Some(index) = resolved
+                        .gateways
+                        .iter()
+                        .position(|gateway| *gateway == replaced)
+                    {
                         resolved.gateways.remove(index);
                     }
                 }
             }
             let drained_to = self.drained_traffic(named);
-            for added in answer.difference(&named.published).map(|ip| named.gateway_at(*ip)) {
-                resolved.gateway_traffic.extend(drained_to.map(|traffic| (added.address, traffic)));
+            for added in answer
+                .difference(&named.published)
+                .map(|ip| named.gateway_at(*ip))
+            {
+                resolved
+                    .gateway_traffic
+                    .extend(drained_to.map(|traffic| (added.address, traffic)));
                 resolved.gateways.push(added);
             }
         }
@@ -126,15 +173,30 @@ impl Cluster {
 
     /// The traffic of a name whose published addresses are all drained. Operators cannot drain addresses that only a caller knows.
     fn drained_traffic(&self, named: &NamedGateway) -> Option<Traffic> {
-        let traffic =
-            |ip: &IpAddr| self.gateway_traffic.get(&named.socket_address(*ip)).copied().unwrap_or_default();
-        named.published.iter().map(traffic).max().filter(|traffic| *traffic != Traffic::ALL)
+        let traffic = |ip: &IpAddr| {
+            self.gateway_traffic
+                .get(&named.socket_address(*ip))
+                .copied()
+                .unwrap_or_default()
+        };
+        named
+            .published
+            .iter()
+            .map(traffic)
+            .max()
+            .filter(|traffic| *traffic != Traffic::ALL)
     }
 
     /// The host names and then the published addresses of its gateways, as `host:port`.
     pub fn gateway_host_ports(&self) -> Vec<String> {
         let names = self.named_gateways.iter().map(ToString::to_string);
-        names.chain(self.gateways.iter().map(|gateway| gateway.address.to_string())).collect()
+        names
+            .chain(
+                self.gateways
+                    .iter()
+                    .map(|gateway| gateway.address.to_string()),
+            )
+            .collect()
     }
 }
 

@@ -120,7 +120,10 @@ mod tests {
     fn scope_survives_formatting_and_parsing() {
         for text in ["*", "shop/*", "shop/catalog"] {
             assert_eq!(text.parse::<Scope>().unwrap().to_string(), text);
-            assert_eq!(serde_json::to_string(&text.parse::<Scope>().unwrap()).unwrap(), format!("{text:?}"));
+            assert_eq!(
+                serde_json::to_string(&text.parse::<Scope>().unwrap()).unwrap(),
+                format!("{text:?}")
+            );
         }
         for wrong in ["", "/*", "shop", "Shop/*", "*/catalog", "a/b/*"] {
             assert!(wrong.parse::<Scope>().is_err(), "{wrong}");

@@ -44,7 +44,10 @@ pub struct RampUp {
 /// 30 seconds without traffic, then 30 seconds of ramp-up.
 impl Default for RampUp {
     fn default() -> Self {
-        Self { hold_ms: 30_000, ramp_ms: 30_000 }
+        Self {
+            hold_ms: 30_000,
+            ramp_ms: 30_000,
+        }
     }
 }
 
@@ -63,13 +66,21 @@ impl Recovery {
     #[must_use]
     pub fn observe_endpoints(self, ready_before: u32, ready: u32, now: UnixMillis) -> Self {
         let never_ready = ready_before == 0 && self == Self::Stable;
-        if never_ready { self } else { self.observe(ready > 0, now) }
+        if never_ready {
+            self
+        } else {
+            self.observe(ready > 0, now)
+        }
     }
 }
 
 impl RampUp {
     /// The traffic allowed at `now`, and when the next step begins.
-    pub fn allowed_traffic(&self, recovery: Recovery, now: UnixMillis) -> (Traffic, Option<UnixMillis>) {
+    pub fn allowed_traffic(
+        &self,
+        recovery: Recovery,
+        now: UnixMillis,
+    ) -> (Traffic, Option<UnixMillis>) {
         let since = match recovery {
             Recovery::Stable => return (Traffic::ALL, None),
             Recovery::Down { .. } => return (Traffic::NONE, None),
@@ -115,16 +126,28 @@ mod tests {
 
     #[test]
     fn first_ready_endpoints_are_no_recovery() {
-        assert_eq!(Recovery::Stable.observe_endpoints(0, 3, at(1)), Recovery::Stable);
-        assert_eq!(Recovery::Stable.observe_endpoints(3, 1, at(1)), Recovery::Stable);
+        assert_eq!(
+            Recovery::Stable.observe_endpoints(0, 3, at(1)),
+            Recovery::Stable
+        );
+        assert_eq!(
+            Recovery::Stable.observe_endpoints(3, 1, at(1)),
+            Recovery::Stable
+        );
         let down = Recovery::Stable.observe_endpoints(1, 0, at(1));
         assert_eq!(down, Recovery::Down { since: at(1) });
-        assert_eq!(down.observe_endpoints(0, 1, at(9)), Recovery::Recovered { since: at(9) });
+        assert_eq!(
+            down.observe_endpoints(0, 1, at(9)),
+            Recovery::Recovered { since: at(9) }
+        );
     }
 
     #[test]
     fn traffic_returns_in_steps() {
-        let ramp_up = RampUp { hold_ms: 1_000, ramp_ms: 500 };
+        let ramp_up = RampUp {
+            hold_ms: 1_000,
+            ramp_ms: 500,
+        };
         let recovered = Recovery::Recovered { since: at(10_000) };
         let (mut now, mut steps) = (at(9_000), Vec::new());
         loop {
@@ -135,11 +158,26 @@ mod tests {
             now = next;
         }
         let ramp = (1..=10_u8).map(|step| (10_950 + 50 * u64::from(step), step * 10));
-        assert_eq!(steps, std::iter::once((9_000, 0)).chain(ramp).collect::<Vec<_>>());
-        assert_eq!(ramp_up.allowed_traffic(Recovery::Stable, at(0)), (Traffic::ALL, None));
+        assert_eq!(
+            steps,
+            std::iter::once((9_000, 0)).chain(ramp).collect::<Vec<_>>()
+        );
+        assert_eq!(
+            ramp_up.allowed_traffic(Recovery::Stable, at(0)),
+            (Traffic::ALL, None)
+        );
         let down = Recovery::Down { since: at(0) };
-        assert_eq!(ramp_up.allowed_traffic(down, at(99_999)), (Traffic::NONE, None));
-        let immediate = RampUp { hold_ms: 0, ramp_ms: 0 };
-        assert_eq!(immediate.allowed_traffic(recovered, at(10_000)), (Traffic::ALL, None));
+        assert_eq!(
+            ramp_up.allowed_traffic(down, at(99_999)),
+            (Traffic::NONE, None)
+        );
+        let immediate = RampUp {
+            hold_ms: 0,
+            ramp_ms: 0,
+        };
+        assert_eq!(
+            immediate.allowed_traffic(recovered, at(10_000)),
+            (Traffic::ALL, None)
+        );
     }
 }

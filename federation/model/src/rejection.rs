@@ -126,7 +126,9 @@ pub enum Rejection {
         cluster: ClusterId,
     },
     /// A CA rotation of the trust domain is in progress.
-    #[error("the CA of {trust_domain} is already being rotated (step: {step}); see: isthmus trust status")]
+    #[error(
+        "the CA of {trust_domain} is already being rotated (step: {step}); see: isthmus trust status"
+    )]
     RotationUnderWay {
         /// The trust domain.
         trust_domain: TrustDomain,
@@ -203,9 +205,11 @@ pub enum Rejection {
 pub(crate) fn check_limits(limits: &[(&str, usize, usize)]) -> Result<(), Rejection> {
     match limits.iter().find(|(_, given, max)| given > max) {
         None => Ok(()),
-        Some((what, given, max)) => {
-            Err(Rejection::TooMany { what: (*what).to_owned(), given: *given as u64, max: *max as u64 })
-        }
+        Some((what, given, max)) => Err(Rejection::TooMany {
+            what: (*what).to_owned(),
+            given: *given as u64,
+            max: *max as u64,
+        }),
     }
 }
 

@@ -130,7 +130,11 @@ mod tests {
 
     #[test]
     fn bundle_endpoint_needs_https_without_credentials() {
-        let good = ["https://partner.example", "https://partner.example:8443/a?b=c", "https://[::1]:8443/"];
+        let good = [
+            "https://partner.example",
+            "https://partner.example:8443/a?b=c",
+            "https://[::1]:8443/",
+        ];
         for text in good {
             assert!(text.parse::<EndpointUrl>().is_ok(), "{text}");
         }

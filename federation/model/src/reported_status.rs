@@ -20,17 +20,24 @@ pub fn describe_rank(exporter: &RankedExporter, traffic: Traffic, now: UnixMilli
     let mut text = exporter.reason.describe(now);
     if let Some(at) = exporter.lease_expired_at {
         let span = format_age(now.since(at));
-        text.push_str(&format!("; agent disconnected for {span}, gateways reachable"));
+        text.push_str(&format!(
+            "; agent disconnected for {span}, gateways reachable"
+        ));
     }
     if exporter.panic_mode && exporter.share > 0 {
         text.push_str("; used because too few other clusters are healthy");
     }
     let is_partial = |traffic: Traffic| traffic != Traffic::ALL && traffic != Traffic::NONE;
     if is_partial(exporter.ramp_up) {
-        text.push_str(&format!("; recovering, gets {} of its normal traffic", exporter.ramp_up));
+        text.push_str(&format!(
+            "; recovering, gets {} of its normal traffic",
+            exporter.ramp_up
+        ));
     }
     if is_partial(traffic) {
-        text.push_str(&format!("; being drained, gets {traffic} of its normal traffic"));
+        text.push_str(&format!(
+            "; being drained, gets {traffic} of its normal traffic"
+        ));
     }
     text
 }
@@ -42,9 +49,13 @@ mod tests {
 
     #[test]
     fn ages_are_shown_in_the_largest_useful_unit() {
-        let shown: Vec<String> =
-            [0, 999, 1_000, 119_999, 120_000, 7_200_000, 172_800_000].map(format_age).into();
-        assert_eq!(shown, ["0 ms", "999 ms", "1 s", "119 s", "2 min", "2 h", "2 d"]);
+        let shown: Vec<String> = [0, 999, 1_000, 119_999, 120_000, 7_200_000, 172_800_000]
+            .map(format_age)
+            .into();
+        assert_eq!(
+            shown,
+            ["0 ms", "999 ms", "1 s", "119 s", "2 min", "2 h", "2 d"]
+        );
     }
 
     #[test]
@@ -64,8 +75,14 @@ mod tests {
             };
             describe_rank(&exporter, traffic, UnixMillis(300_000))
         };
-        let expired = RankReason::LeaseExpired { at: UnixMillis(0), ready: 2 };
-        assert_eq!(describe(expired, Traffic::ALL), "lease expired 5 min ago, 2 ready at the last heartbeat");
+        let expired = RankReason::LeaseExpired {
+            at: UnixMillis(0),
+            ready: 2,
+        };
+        assert_eq!(
+            describe(expired, Traffic::ALL),
+            "lease expired 5 min ago, 2 ready at the last heartbeat"
+        );
         assert_eq!(
             describe(RankReason::Local { ready: 3 }, Traffic::percent(40)),
             "local, 3 ready; being drained, gets 40 % of its normal traffic"

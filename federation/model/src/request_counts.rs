@@ -51,7 +51,9 @@ impl Counter {
             hash.update(number.to_be_bytes());
         }
         let mut id = [0; 16];
-        id.iter_mut().zip(hash.finalize()).for_each(|(to, from)| *to = from);
+        id.iter_mut()
+            .zip(hash.finalize())
+            .for_each(|(to, from)| *to = from);
         Self { id, ends }
     }
 }

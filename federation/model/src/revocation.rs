@@ -38,7 +38,9 @@ impl Serial {
     /// Takes the bytes of a serial number; `None` if it is too long.
     pub fn new(bytes: &[u8]) -> Option<Self> {
         let zeros = bytes.iter().take_while(|byte| **byte == 0).count();
-        let number = bytes.get(zeros..).filter(|number| number.len() <= MAX_SERIAL)?;
+        let number = bytes
+            .get(zeros..)
+            .filter(|number| number.len() <= MAX_SERIAL)?;
         Some(Self(number.into()))
     }
 }
@@ -52,7 +54,11 @@ impl FromStr for Serial {
         if digits.is_empty() || digits.len() > 2 * (MAX_SERIAL + 1) {
             return Err(InvalidSerial);
         }
-        let value = |digit: &u8| char::from(*digit).to_digit(16).and_then(|value| u8::try_from(value).ok());
+        let value = |digit: &u8| {
+            char::from(*digit)
+                .to_digit(16)
+                .and_then(|value| u8::try_from(value).ok())
+        };
         // Complete an odd number of digits with a leading zero.
         let (first, pairs) = digits.split_at(digits.len() % 2);
         let first = first.iter().map(value);
@@ -61,7 +67,9 @@ impl FromStr for Serial {
             _ => None,
         });
         let bytes: Option<Vec<u8>> = first.chain(pairs).collect();
-        bytes.and_then(|bytes| Self::new(&bytes)).ok_or(InvalidSerial)
+        bytes
+            .and_then(|bytes| Self::new(&bytes))
+            .ok_or(InvalidSerial)
     }
 }
 
@@ -119,7 +127,14 @@ mod tests {
             ("0x4f", None),
         ];
         for (text, written) in cases {
-            assert_eq!(text.parse::<Serial>().ok().map(|s| s.to_string()).as_deref(), written, "{text:?}");
+            assert_eq!(
+                text.parse::<Serial>()
+                    .ok()
+                    .map(|s| s.to_string())
+                    .as_deref(),
+                written,
+                "{text:?}"
+            );
         }
         assert!("ff".repeat(20).parse::<Serial>().is_ok());
         assert_eq!("ff".repeat(21).parse::<Serial>(), Err(InvalidSerial));

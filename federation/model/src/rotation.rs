@@ -96,9 +96,23 @@ pub struct Rotation {
 }
 
 impl Rotation {
-    pub(crate) fn new(step: Step, since: Revision, at: UnixMillis, skipped: BTreeSet<ClusterId>) -> Self {
-        let progress = Progress { step, target: RotationTarget::New };
-        Self { progress, since, at, confirmed: BTreeSet::new(), skipped }
+    pub(crate) fn new(
+        step: Step,
+        since: Revision,
+        at: UnixMillis,
+        skipped: BTreeSet<ClusterId>,
+    ) -> Self {
+        let progress = Progress {
+            step,
+            target: RotationTarget::New,
+        };
+        Self {
+            progress,
+            since,
+            at,
+            confirmed: BTreeSet::new(),
+            skipped,
+        }
     }
 
     /// Starts a step, without confirmations.
@@ -123,6 +137,12 @@ impl Rotation {
 
     /// The next step once all clusters confirmed; `None` if the rotation is complete.
     pub(crate) fn next(&self) -> Option<Progress> {
-        self.progress.step.after_confirmation().map(|step| Progress { step, ..self.progress })
+        self.progress
+            .step
+            .after_confirmation()
+            .map(|step| Progress {
+                step,
+                ..self.progress
+            })
     }
 }

@@ -25,9 +25,16 @@ impl RoundTrip {
     #[must_use]
     pub fn update(self, measured: Duration) -> Self {
         let measured = micros(measured);
-        let lower = steps().take_while(|step| *step < self.0).last().unwrap_or(0);
+        let lower = steps()
+            .take_while(|step| *step < self.0)
+            .last()
+            .unwrap_or(0);
         let upper = steps().find(|step| *step > self.0).unwrap_or(u32::MAX);
-        if (lower..=upper).contains(&measured) { self } else { Self::from(measured) }
+        if (lower..=upper).contains(&measured) {
+            self
+        } else {
+            Self::from(measured)
+        }
     }
 
     /// The time in microseconds.
@@ -72,12 +79,19 @@ mod tests {
 
     #[test]
     fn round_trips_are_rounded_to_steps() {
-        for (measured, expected) in
-            [(0, "0.01 ms"), (213, "0.22 ms"), (80_400, "82 ms"), (180_000, "180 ms"), (u32::MAX, "82000 ms")]
-        {
+        for (measured, expected) in [
+            (0, "0.01 ms"),
+            (213, "0.22 ms"),
+            (80_400, "82 ms"),
+            (180_000, "180 ms"),
+            (u32::MAX, "82000 ms"),
+        ] {
             assert_eq!(RoundTrip::from(measured).to_string(), expected);
         }
-        assert_eq!(serde_json::from_str::<RoundTrip>("81000").unwrap().micros(), 82_000);
+        assert_eq!(
+            serde_json::from_str::<RoundTrip>("81000").unwrap().micros(),
+            82_000
+        );
     }
 
     #[test]

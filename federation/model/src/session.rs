@@ -66,7 +66,10 @@ impl Withdrawn {
         let latest = self.services.entry(service.clone()).or_insert(generation);
         *latest = generation.max(*latest);
         if self.services.len() > MAX_WITHDRAWN {
-            let oldest = self.services.iter().min_by_key(|(_, generation)| **generation);
+            let oldest = self
+                .services
+                .iter()
+                .min_by_key(|(_, generation)| **generation);
             if let Some((service, generation)) = oldest.map(|(s, g)| (s.clone(), *g)) {
                 self.services.remove(&service);
                 self.shared = self.shared.max(Some(generation));
@@ -97,10 +100,16 @@ mod tests {
         }
         assert_eq!(withdrawn.len(), MAX_WITHDRAWN);
         for number in 0..3 * MAX_WITHDRAWN {
-            assert!(withdrawn.until(&service(number)) >= Some(Generation(number as u64)), "{number}");
+            assert!(
+                withdrawn.until(&service(number)) >= Some(Generation(number as u64)),
+                "{number}"
+            );
         }
         // A service that was never withdrawn needs a generation above the shared one.
-        assert_eq!(withdrawn.until(&service(usize::MAX)), Some(Generation(2 * MAX_WITHDRAWN as u64 - 1)));
+        assert_eq!(
+            withdrawn.until(&service(usize::MAX)),
+            Some(Generation(2 * MAX_WITHDRAWN as u64 - 1))
+        );
     }
 
     #[test]

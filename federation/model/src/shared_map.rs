@@ -31,7 +31,10 @@ struct Part<K, T> {
 
 impl<K: Clone, V> Part<K, Leaf<K, V>> {
     fn of_one(key: K, value: V) -> Self {
-        Self { from: key.clone(), of: Arc::new(vec![(key, value)]) }
+        Self {
+            from: key.clone(),
+            of: Arc::new(vec![(key, value)]),
+        }
     }
 }
 
@@ -40,13 +43,18 @@ impl<K, V> Part<K, Branch<K, V>> {
     where
         K: Clone,
     {
-        Self { from: leaf.from.clone(), of: Arc::new(vec![leaf]) }
+        Self {
+            from: leaf.from.clone(),
+            of: Arc::new(vec![leaf]),
+        }
     }
 }
 
 /// The index of the part that contains `key` or would contain it.
 fn part_of<K: Borrow<Q>, Q: Ord + ?Sized, T>(parts: &[Part<K, T>], key: &Q) -> usize {
-    parts.partition_point(|part| part.from.borrow() <= key).saturating_sub(1)
+    parts
+        .partition_point(|part| part.from.borrow() <= key)
+        .saturating_sub(1)
 }
 
 /// A sorted map with cheap clones.
@@ -68,14 +76,20 @@ struct Position {
 /// Clones share their data, so keys and values need not be `Clone`.
 impl<K, V> Clone for SharedMap<K, V> {
     fn clone(&self) -> Self {
-        Self { branches: Arc::clone(&self.branches), len: self.len }
+        Self {
+            branches: Arc::clone(&self.branches),
+            len: self.len,
+        }
     }
 }
 
 impl<K, V> SharedMap<K, V> {
     /// Creates an empty map.
     pub fn new() -> Self {
-        Self { branches: Arc::default(), len: 0 }
+        Self {
+            branches: Arc::default(),
+            len: 0,
+        }
     }
 
     /// Number of pairs.
@@ -105,9 +119,21 @@ impl<K, V> SharedMap<K, V> {
 
     fn iter_at(&self, branch: usize, leaf: usize, at: usize) -> Iter<'_, K, V> {
         let mut branches = self.branches.get(branch..).unwrap_or_default().iter();
-        let mut leaves = branches.next().and_then(|branch| branch.of.get(leaf..)).unwrap_or_default().iter();
-        let pairs = leaves.next().and_then(|leaf| leaf.of.get(at..)).unwrap_or_default().iter();
-        Iter { pairs, leaves, branches }
+        let mut leaves = branches
+            .next()
+            .and_then(|branch| branch.of.get(leaf..))
+            .unwrap_or_default()
+            .iter();
+        let pairs = leaves
+            .next()
+            .and_then(|leaf| leaf.of.get(at..))
+            .unwrap_or_default()
+            .iter();
+        Iter {
+            pairs,
+            leaves,
+            branches,
+        }
     }
 }
 
@@ -117,13 +143,29 @@ impl<K: Ord, V> SharedMap<K, V> {
         K: Borrow<Q>,
     {
         let branch = part_of(&self.branches, key);
-        let leaves = self.branches.get(branch).map(|branch| branch.of.as_slice()).unwrap_or_default();
+        let leaves = self
+            .branches
+            .get(branch)
+            .map(|branch| branch.of.as_slice())
+            .unwrap_or_default();
         let leaf = part_of(leaves, key);
-        let search =
-            |leaf: &Part<K, Leaf<K, V>>| leaf.of.binary_search_by(|(other, _)| other.borrow().cmp(key));
+        let search = |leaf: &Part<K, Leaf<K, V>>| {
+            leaf.of
+                .binary_search_by(|(other, _)| other.borrow().cmp(key))
+        };
         match leaves.get(leaf).map_or(Err(0), search) {
-            Ok(at) => Position { branch, leaf, at, found: true },
-            Err(at) => Position { branch, leaf, at, found: false },
+            Ok(at) => Position {
+                branch,
+                leaf,
+                at,
+                found: true,
+            },
+            Err(at) => Position {
+                branch,
+                leaf,
+                at,
+                found: false,
+            },
         }
     }
 
@@ -132,7 +174,12 @@ impl<K: Ord, V> SharedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let Position { branch, leaf, at, found } = self.position(key);
+        let Position {
+            branch,
+            leaf,
+            at,
+            found,
+        } = self.position(key);
         if !found {
             return None;
         }
@@ -158,7 +205,12 @@ impl<K: Ord, V> SharedMap<K, V> {
             Bound::Included(key) => (key, 0),
             Bound::Excluded(key) => (key, 1),
         };
-        let Position { branch, leaf, at, found } = self.position(key);
+        let Position {
+            branch,
+            leaf,
+            at,
+            found,
+        } = self.position(key);
         self.iter_at(branch, leaf, if found { at + past } else { at })
     }
 }
@@ -166,7 +218,11 @@ impl<K: Ord, V> SharedMap<K, V> {
 impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     /// The leaf of a position, copied first if it is shared.
     fn leaf_mut(&mut self, position: Position) -> Option<&mut Leaf<K, V>> {
-        let branch = Arc::make_mut(&mut Arc::make_mut(&mut self.branches).get_mut(position.branch)?.of);
+        let branch = Arc::make_mut(
+            &mut Arc::make_mut(&mut self.branches)
+                .get_mut(position.branch)?
+                .of,
+        );
         Some(Arc::make_mut(&mut branch.get_mut(position.leaf)?.of))
     }
 
@@ -181,7 +237,11 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         K: Borrow<Q>,
     {
         let position = self.position(key);
-        if position.found { self.value_mut(position) } else { None }
+        if position.found {
+            self.value_mut(position)
+        } else {
+            None
+        }
     }
 
     /// The value of `key`, mutable. Inserts `default()` if the key is missing.
@@ -191,14 +251,17 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
             self.insert_at(position, key.clone(), default());
             position = self.position(key);
         }
-        self.value_mut(position).expect("it is there, or was inserted just now")
+        self.value_mut(position)
+            .expect("it is there, or was inserted just now")
     }
 
     /// Inserts a value and returns the previous one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         let position = self.position(&key);
         if position.found {
-            return self.value_mut(position).map(|present| std::mem::replace(present, value));
+            return self
+                .value_mut(position)
+                .map(|present| std::mem::replace(present, value));
         }
         self.insert_at(position, key, value);
         None
@@ -270,7 +333,10 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
 /// Moves the second half of `whole` to a new part.
 fn split<K, T>(whole: &mut Vec<T>, from: impl Fn(&T) -> K) -> Option<Part<K, Vec<T>>> {
     let second = whole.split_off(FANOUT / 2);
-    Some(Part { from: from(second.first()?), of: Arc::new(second) })
+    Some(Part {
+        from: from(second.first()?),
+        of: Arc::new(second),
+    })
 }
 
 /// Iterates over all pairs, sorted by key.

@@ -50,13 +50,19 @@ impl SpiffeId {
     }
 
     /// The id of a workload: `/ns/<namespace>/sa/<service account>`.
-    pub fn workload(domain: &TrustDomain, ns: &Namespace, account: &str) -> Result<Self, InvalidSpiffeId> {
+    pub fn workload(
+        domain: &TrustDomain,
+        ns: &Namespace,
+        account: &str,
+    ) -> Result<Self, InvalidSpiffeId> {
         format!("spiffe://{domain}/ns/{ns}/sa/{account}").parse()
     }
 
     /// The identity of the east-west gateways of a trust domain. Never `None`: the path is valid, and every domain is short enough.
     pub fn gateway(domain: &TrustDomain) -> Option<Self> {
-        format!("spiffe://{domain}{}", Self::GATEWAY_PATH).parse().ok()
+        format!("spiffe://{domain}{}", Self::GATEWAY_PATH)
+            .parse()
+            .ok()
     }
 
     /// The trust domain. Only its bundle can verify this id.
@@ -85,11 +91,16 @@ impl FromStr for SpiffeId {
         // Scheme and trust domain are case-insensitive (SPIFFE-ID section 2.1), the path is not.
         let scheme = "spiffe://";
         let rest = match text.get(..scheme.len()) {
-            Some(found) if found.eq_ignore_ascii_case(scheme) => text.get(scheme.len()..).unwrap_or_default(),
+            Some(found) if found.eq_ignore_ascii_case(scheme) => {
+                text.get(scheme.len()..).unwrap_or_default()
+            }
             _ => return Err(InvalidSpiffeId::Scheme),
         };
         let (domain, path) = rest.split_once('/').ok_or(InvalidSpiffeId::NoPath)?;
-        let trust_domain = domain.to_ascii_lowercase().parse().map_err(InvalidSpiffeId::TrustDomain)?;
+        let trust_domain = domain
+            .to_ascii_lowercase()
+            .parse()
+            .map_err(InvalidSpiffeId::TrustDomain)?;
         if path.is_empty() {
             return Err(InvalidSpiffeId::NoPath);
         }
@@ -98,7 +109,10 @@ impl FromStr for SpiffeId {
         if path.split('/').any(wrong) {
             return Err(InvalidSpiffeId::Segment);
         }
-        Ok(Self { trust_domain, path: format!("/{path}").into() })
+        Ok(Self {
+            trust_domain,
+            path: format!("/{path}").into(),
+        })
     }
 }
 
@@ -159,8 +173,16 @@ mod tests {
 
     #[test]
     fn only_workload_ids_have_a_namespace() {
-        let namespace = |text: &str| text.parse::<SpiffeId>().unwrap().namespace().map(str::to_owned);
-        assert_eq!(namespace("spiffe://e/ns/demo/sa/echo"), Some("demo".to_owned()));
+        let namespace = |text: &str| {
+            text.parse::<SpiffeId>()
+                .unwrap()
+                .namespace()
+                .map(str::to_owned)
+        };
+        assert_eq!(
+            namespace("spiffe://e/ns/demo/sa/echo"),
+            Some("demo".to_owned())
+        );
         assert_eq!(namespace("spiffe://e/isthmus/gateway"), None);
         assert_eq!(namespace("spiffe://e/ns/a/b/sa/echo"), None);
     }

@@ -127,7 +127,12 @@ mod exports_as_list {
     type Exports = SharedMap<ServiceId, Exporters>;
 
     pub(super) fn serialize<S: Serializer>(exports: &Exports, s: S) -> Result<S::Ok, S::Error> {
-        s.collect_seq(exports.values().flat_map(BTreeMap::values).map(AsRef::<Export>::as_ref))
+        s.collect_seq(
+            exports
+                .values()
+                .flat_map(BTreeMap::values)
+                .map(AsRef::<Export>::as_ref),
+        )
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<Exports, D::Error> {

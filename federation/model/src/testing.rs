@@ -17,8 +17,8 @@ use crate::edge::{self, Edge, Name, Security, WorkloadId};
 use crate::endpoint::Endpoint;
 use crate::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
 use crate::export::{
-    Export, ExportKind, ExportScope, InternalTrafficPolicy, Locality, MtlsMode, Protocol, ServicePort,
-    SessionAffinity,
+    Export, ExportKind, ExportScope, InternalTrafficPolicy, Locality, MtlsMode, Protocol,
+    ServicePort, SessionAffinity,
 };
 use crate::ids::{Generation, InstanceId, UnixMillis};
 use crate::measurements::Measurements;
@@ -47,7 +47,10 @@ pub fn cluster(id: &str) -> Cluster {
         gateways: Vec::new(),
         named_gateways: Vec::new(),
         connectivity: None,
-        lease: Lease::Held { instance: instance(1), until: UnixMillis(10_000) },
+        lease: Lease::Held {
+            instance: instance(1),
+            until: UnixMillis(10_000),
+        },
         traffic: Traffic::ALL,
         gateway_traffic: BTreeMap::new(),
         partial_traffic: BTreeMap::new(),
@@ -76,8 +79,15 @@ pub fn registration(cluster: &str, agent: u8) -> Registration {
 /// A [`cluster`] of the current release that names these relays.
 pub fn with_relays(id: &str, relays: &[&str]) -> Cluster {
     let relays = relays.iter().map(|relay| parse(relay)).collect();
-    let connectivity = Connectivity { accepts_reverse_sessions: true, relays, ..Connectivity::default() };
-    Cluster { connectivity: Some(connectivity), ..cluster(id) }
+    let connectivity = Connectivity {
+        accepts_reverse_sessions: true,
+        relays,
+        ..Connectivity::default()
+    };
+    Cluster {
+        connectivity: Some(connectivity),
+        ..cluster(id)
+    }
 }
 
 /// The same without an inbound address.
@@ -96,7 +106,11 @@ pub fn relay(id: &str) -> Cluster {
 
 /// A gateway of weight 1 at `address` (IP address and port), without a zone.
 pub fn gateway(address: &str) -> Gateway {
-    Gateway { address: parse(address), zone: None, weight: 1 }
+    Gateway {
+        address: parse(address),
+        zone: None,
+        weight: 1,
+    }
 }
 
 /// An export of `service` (`namespace/name`) by `cluster` to all clusters: behind a VIP, with TCP port 80 and one ready
@@ -129,29 +143,59 @@ pub fn export(cluster: &str, service: &str) -> Export {
 /// An unnamed TCP port. Panics if `number` is zero.
 pub fn port(number: u16) -> ServicePort {
     let port = NonZeroU16::new(number).expect("a test uses valid ports");
-    ServicePort { name: None, protocol: Protocol::Tcp, app_protocol: None, port }
+    ServicePort {
+        name: None,
+        protocol: Protocol::Tcp,
+        app_protocol: None,
+        port,
+    }
 }
 
 /// A TCP port with a name. Panics if `number` is zero.
 pub fn named_port(name: &str, number: u16) -> ServicePort {
-    ServicePort { name: Some(parse(name)), ..port(number) }
+    ServicePort {
+        name: Some(parse(name)),
+        ..port(number)
+    }
 }
 
 /// Endpoints without a zone.
 pub fn locality(ready: u32, total: u32) -> Locality {
-    Locality { zone: None, ready, total }
+    Locality {
+        zone: None,
+        ready,
+        total,
+    }
 }
 
 /// A ready endpoint without a name and zone.
 pub fn endpoint(address: &str) -> Endpoint {
-    Endpoint { address: parse(address), hostname: None, zone: None, ready: true, vip_service: None }
+    Endpoint {
+        address: parse(address),
+        hostname: None,
+        zone: None,
+        ready: true,
+        vip_service: None,
+    }
 }
 
 /// A ready endpoint of port 80 without a sidecar.
 pub fn listed_endpoint(labels: &[(&str, &str)]) -> ListedEndpoint {
-    let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    let class = EndpointClass { identity: None, labels, ports: [port(80).port].into() };
-    ListedEndpoint { state: EndpointState::Ready, zone: None, hostname: None, class: class.into() }
+    let labels = labels
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect();
+    let class = EndpointClass {
+        identity: None,
+        labels,
+        ports: [port(80).port].into(),
+    };
+    ListedEndpoint {
+        state: EndpointState::Ready,
+        zone: None,
+        hostname: None,
+        class: class.into(),
+    }
 }
 
 /// A bundle with one CA certificate per byte of `cas`. The certificates are not valid DER.
@@ -177,11 +221,16 @@ pub fn edge(source: &str, host: &str, destination: &str) -> Edge {
 }
 
 /// Measurements with only the traffic to imported services, within five seconds.
-pub fn measured_imports(imports: impl IntoIterator<Item = (ImportKey, TrafficStats)>) -> Measurements {
+pub fn measured_imports(
+    imports: impl IntoIterator<Item = (ImportKey, TrafficStats)>,
+) -> Measurements {
     let traffic = TrafficReport {
         interval_ms: 5_000,
         imports: imports.into_iter().collect(),
         ..TrafficReport::default()
     };
-    Measurements { traffic, ..Measurements::default() }
+    Measurements {
+        traffic,
+        ..Measurements::default()
+    }
 }

@@ -20,7 +20,9 @@ impl fmt::Debug for TokenHash {
 
 /// Prints four bytes: enough to distinguish two hashes in a log, and useless to an attacker.
 fn short(hash: &[u8; 32], f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    hash.iter().take(4).try_for_each(|byte| write!(f, "{byte:02x}"))
+    hash.iter()
+        .take(4)
+        .try_for_each(|byte| write!(f, "{byte:02x}"))
 }
 
 /// SHA-256 of a public key (SubjectPublicKeyInfo). With the same key, a cluster can repeat a join whose answer was

@@ -124,8 +124,17 @@ mod tests {
         let (mut report, import) = (TrafficReport::default(), (parse("demo/a"), None));
         for host in (0..=MAX_EDGES).chain([0]) {
             let edge = edge("demo/client", &host.to_string(), "");
-            let key = TrafficKey { import: Some(import.clone()), edge: Some(edge.into()) };
-            report.record(&key, &TrafficStats { requests: 1, ..TrafficStats::default() });
+            let key = TrafficKey {
+                import: Some(import.clone()),
+                edge: Some(edge.into()),
+            };
+            report.record(
+                &key,
+                &TrafficStats {
+                    requests: 1,
+                    ..TrafficStats::default()
+                },
+            );
         }
         assert_eq!((report.edges.len(), report.is_truncated), (MAX_EDGES, true));
         assert_eq!(report.edges[&edge("demo/client", "0", "")].requests, 2);

@@ -58,7 +58,9 @@ impl FederationView {
                 self.vips.insert(service, vip);
             }
             Item::Export(export) => {
-                let exporters = self.exports.get_or_insert_with(&export.service, Arc::default);
+                let exporters = self
+                    .exports
+                    .get_or_insert_with(&export.service, Arc::default);
                 Arc::make_mut(exporters).insert(export.cluster.clone(), export);
             }
         }
@@ -66,9 +68,16 @@ impl FederationView {
 
     /// Applies a patch. Returns false if the view lacks the export or its list.
     pub fn patch(&mut self, patch: &ExportPatch) -> bool {
-        let Export { service, cluster, .. } = &patch.export;
-        let patched = self.exports.get(service).and_then(|exporters| patch.apply(exporters.get(cluster)?));
-        patched.map(|export| self.upsert(Item::Export(export.into()))).is_some()
+        let Export {
+            service, cluster, ..
+        } = &patch.export;
+        let patched = self
+            .exports
+            .get(service)
+            .and_then(|exporters| patch.apply(exporters.get(cluster)?));
+        patched
+            .map(|export| self.upsert(Item::Export(export.into())))
+            .is_some()
     }
 
     /// Removes an item. Unknown keys are ignored, because a watch can send a removal twice.

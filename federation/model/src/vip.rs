@@ -40,12 +40,18 @@ impl VipRanges {
 
     /// 247.240.0.0/16 and fd69:7374:686d::/48. Other meshes assign addresses in the rest of 240.0.0.0/4: Istio in
     /// 240.240.0.0/16, Consul from 240.0.0.1, and Kuma in 241.0.0.0/8 to 243.0.0.0/8.
-    pub const FOR_NEW_CLUSTERSETS: Self =
-        Self { v4: Ipv4Net::new_assert(Ipv4Addr::new(247, 240, 0, 0), 16), v6: Self::DEFAULT.v6 };
+    pub const FOR_NEW_CLUSTERSETS: Self = Self {
+        v4: Ipv4Net::new_assert(Ipv4Addr::new(247, 240, 0, 0), 16),
+        v6: Self::DEFAULT.v6,
+    };
 
     /// Number of VIPs: that of the smaller range, without its first and last address.
     pub fn capacity(&self) -> u32 {
-        let hosts = |bits: u8| 1u64.checked_shl(u32::from(bits)).unwrap_or(u64::MAX).saturating_sub(2);
+        let hosts = |bits: u8| {
+            1u64.checked_shl(u32::from(bits))
+                .unwrap_or(u64::MAX)
+                .saturating_sub(2)
+        };
         let v4 = hosts(32 - self.v4.prefix_len());
         let v6 = hosts((128 - self.v6.prefix_len()).min(63));
         u32::try_from(v4.min(v6)).unwrap_or(u32::MAX)
@@ -59,7 +65,10 @@ impl VipRanges {
         let offset = index.checked_add(1)?;
         let v4 = u32::from(self.v4.network()).checked_add(offset)?;
         let v6 = u128::from(self.v6.network()).checked_add(u128::from(offset))?;
-        Some(Vip { v4: v4.into(), v6: v6.into() })
+        Some(Vip {
+            v4: v4.into(),
+            v6: v6.into(),
+        })
     }
 }
 
@@ -82,7 +91,10 @@ mod tests {
 
     #[test]
     fn small_range_runs_out() {
-        let ranges = VipRanges { v4: "10.0.0.0/30".parse().unwrap(), ..VipRanges::DEFAULT };
+        let ranges = VipRanges {
+            v4: "10.0.0.0/30".parse().unwrap(),
+            ..VipRanges::DEFAULT
+        };
         assert_eq!(ranges.capacity(), 2);
         assert_eq!(ranges.nth(1).unwrap().v4, Ipv4Addr::new(10, 0, 0, 2));
         assert_eq!(ranges.nth(2), None);
@@ -91,7 +103,10 @@ mod tests {
     #[test]
     fn range_without_host_addresses_has_no_vips() {
         for v4 in ["10.0.0.0/31", "10.0.0.0/32"] {
-            let ranges = VipRanges { v4: v4.parse().unwrap(), ..VipRanges::DEFAULT };
+            let ranges = VipRanges {
+                v4: v4.parse().unwrap(),
+                ..VipRanges::DEFAULT
+            };
             assert_eq!(ranges.nth(0), None, "{v4}");
         }
     }

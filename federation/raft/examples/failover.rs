@@ -2,7 +2,11 @@
 //! in one process, over mTLS on loopback.
 //!
 //! Run it with `cargo run --release -p federation-raft --example failover [ROUNDS]`.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a measurement that fails may panic")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a measurement that fails may panic"
+)]
 #![allow(dead_code, reason = "the tests use more of the harness")]
 #![allow(clippy::print_stdout, reason = "the figures are the result")]
 
@@ -14,17 +18,26 @@ use std::time::Instant;
 use harness::{Group, token};
 
 fn main() {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     runtime.block_on(measure());
 }
 
 async fn measure() {
-    let rounds: u64 = std::env::args().nth(1).map_or(20, |text| text.parse().unwrap());
+    let rounds: u64 = std::env::args()
+        .nth(1)
+        .map_or(20, |text| text.parse().unwrap());
     let mut group = Group::start(3).await;
     let (mut elections, mut commits) = (Vec::new(), Vec::new());
     for round in 0..rounds {
         let leader = group.leader().await;
-        let survivor = group.nodes().into_iter().find(|node| node.id() != leader.id()).unwrap();
+        let survivor = group
+            .nodes()
+            .into_iter()
+            .find(|node| node.id() != leader.id())
+            .unwrap();
         survivor.propose(vec![token(round)]).await.unwrap();
         let stopping = tokio::spawn({
             let leader = leader.clone();

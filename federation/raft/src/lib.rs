@@ -25,9 +25,9 @@ mod types;
 
 pub use metrics::Metrics;
 pub use node::{
-    Clock, DiskSpace, DiskStatus, JoinState, Leadership, MemberAnswers, MemberInfo, MemberRole, MemberStatus,
-    MembershipChange, MembershipError, Node, NodeConfig, NodeStatus, ProposeError, RaftFailure, StartError,
-    Timing, WaitReason,
+    Clock, DiskSpace, DiskStatus, JoinState, Leadership, MemberAnswers, MemberInfo, MemberRole,
+    MemberStatus, MembershipChange, MembershipError, Node, NodeConfig, NodeStatus, ProposeError,
+    RaftFailure, StartError, Timing, WaitReason,
 };
 pub use peer::listener::{ListenError, PeerListener};
 pub use peer::wire::Committed;
@@ -43,5 +43,7 @@ pub mod dependencies {
     pub use crate::node::{NodeDependencies, PeerHandler};
     pub use crate::peer::transport::{Rpc, Transport, TransportError};
     pub use crate::store::catalog::ApplyHooks;
-    pub use crate::store::engine::{Disk, Engine, Executor, OpenError, Pair, RandomAccessFile, Tree, Write};
+    pub use crate::store::engine::{
+        Disk, Engine, Executor, OpenError, Pair, RandomAccessFile, Tree, Write,
+    };
 }

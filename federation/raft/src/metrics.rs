@@ -38,7 +38,8 @@ impl Default for Metrics {
 impl Metrics {
     /// Records that a snapshot holds batches up to `at`.
     pub(crate) fn snapshot_of(&self, at: UnixMillis) {
-        self.snapshot.set(i64::try_from(at.0 / 1_000).unwrap_or(i64::MAX));
+        self.snapshot
+            .set(i64::try_from(at.0 / 1_000).unwrap_or(i64::MAX));
     }
 
     /// Registers all metrics under the prefix `raft`.

@@ -113,8 +113,21 @@ impl Node {
     /// Opens the data directory and joins the group. With an empty directory, the server first asks the
     /// others whether a group exists; see [`Node::join_state`] for the progress.
     pub async fn start(config: NodeConfig) -> Result<Self, StartError> {
-        let NodeConfig { id, clusterset, data_dir, members, join, identity, bundles, listener, .. } = config;
-        let store = StoreIdentity { clusterset: clusterset.clone(), server: id };
+        let NodeConfig {
+            id,
+            clusterset,
+            data_dir,
+            members,
+            join,
+            identity,
+            bundles,
+            listener,
+            ..
+        } = config;
+        let store = StoreIdentity {
+            clusterset: clusterset.clone(),
+            server: id,
+        };
         if !members.contains_key(&id) {
             return Err(StartError::NotAMember(id));
         }
@@ -133,18 +146,24 @@ impl Node {
             metrics: config.metrics,
         };
         let (node, service, drain) = Self::assemble(components).await?;
-        node.inner.tasks.spawn_fallible("raft port", serve(listener, service, drain));
+        node.inner
+            .tasks
+            .spawn_fallible("raft port", serve(listener, service, drain));
         Ok(node)
     }
 
     /// Starts with the given disk, network and clock. The returned handler takes the calls of the other
     /// servers.
-    pub async fn start_with(dependencies: NodeDependencies) -> Result<(Self, PeerHandler), StartError> {
+    pub async fn start_with(
+        dependencies: NodeDependencies,
+    ) -> Result<(Self, PeerHandler), StartError> {
         let (node, service, _drain) = Self::assemble(dependencies.open()?).await?;
         Ok((node, PeerHandler(service)))
     }
 
-    async fn assemble(components: NodeComponents) -> Result<(Self, RaftService, DrainWatcher), StartError> {
+    async fn assemble(
+        components: NodeComponents,
+    ) -> Result<(Self, RaftService, DrainWatcher), StartError> {
         let NodeComponents {
             id,
             clusterset,
@@ -157,23 +176,47 @@ impl Node {
             disk_space,
             metrics,
         } = components;
-        let Store { db, id: store, log, machine, catalog, replayed } = store;
-        let raft_config = timing.config(clusterset.as_str()).map_err(StartError::Timing)?;
-        let initial_members = if join { BTreeSet::new() } else { members.keys().copied().collect() };
+        let Store {
+            db,
+            id: store,
+            log,
+            machine,
+            catalog,
+            replayed,
+        } = store;
+        let raft_config = timing
+            .config(clusterset.as_str())
+            .map_err(StartError::Timing)?;
+        let initial_members = if join {
+            BTreeSet::new()
+        } else {
+            members.keys().copied().collect()
+        };
         let network = Network::new(id, members, transport, db.durability());
-        let raft = Raft::new(node_id(id), Arc::new(raft_config), network.clone(), log, machine)
-            .await
-            .map_err(|error| StartError::Raft(RaftFailure(error.to_string())))?;
+        let raft = Raft::new(
+            node_id(id),
+            Arc::new(raft_config),
+            network.clone(),
+            log,
+            machine,
+        )
+        .await
+        .map_err(|error| StartError::Raft(RaftFailure(error.to_string())))?;
         network.set_raft(raft.clone());
         let gate = JoinGate::new(&raft, store, initial_members).await?;
 
         let tasks = Tasks::new();
         let (drain, watcher) = drain::channel();
-        let (leadership_sender, leadership) = watch::channel(Leadership { me: id, term: 0, leader: None });
+        let (leadership_sender, leadership) = watch::channel(Leadership {
+            me: id,
+            term: 0,
+            leader: None,
+        });
         let (proposer, proposals) = Proposer::new(Arc::clone(&network.round_trips));
         let time = ClustersetTime::new(clock, Arc::clone(&catalog), replayed);
         let (pause, paused) = watch::channel(false);
-        let manager = MembershipManager::new(raft.clone(), network.clone(), leadership.clone(), pause);
+        let manager =
+            MembershipManager::new(raft.clone(), network.clone(), leadership.clone(), pause);
         let (disk_status_sender, disk_status) = watch::channel(DiskStatus::default());
         let writer = Writer {
             raft: raft.clone(),
@@ -184,7 +227,10 @@ impl Node {
             disk_status: disk_status.clone(),
             metrics,
         };
-        tasks.spawn("raft leadership", follow_leadership(raft.clone(), leadership_sender));
+        tasks.spawn(
+            "raft leadership",
+            follow_leadership(raft.clone(), leadership_sender),
+        );
         tasks.spawn("raft commit", Committer::new(writer, proposals).run());
         let leases = leases::run(
             raft.clone(),
@@ -195,15 +241,25 @@ impl Node {
             time.clone(),
         );
         tasks.spawn("raft leases", leases);
-        let disk_checks =
-            disk_space::run(disk_space, disk_status_sender, manager.clone(), leadership.clone());
+        let disk_checks = disk_space::run(
+            disk_space,
+            disk_status_sender,
+            manager.clone(),
+            leadership.clone(),
+        );
         tasks.spawn("raft disk space", disk_checks);
         tasks.spawn("raft members", manager.clone().complete_changes());
-        let (join_state, joining) = (gate.join_state(), gate.clone().join(raft.clone(), network.clone()));
+        let (join_state, joining) = (
+            gate.join_state(),
+            gate.clone().join(raft.clone(), network.clone()),
+        );
         tasks.spawn_fallible("raft join", joining);
         let (follower_health, followers) = watch::channel(FollowerHealth::default());
         let heartbeats = heartbeats::run(raft.clone(), network.clone(), timing, follower_health);
-        tasks.spawn("raft heartbeats", until_stopped(leadership.clone(), heartbeats));
+        tasks.spawn(
+            "raft heartbeats",
+            until_stopped(leadership.clone(), heartbeats),
+        );
         let elections = Elections {
             raft: raft.clone(),
             network: network.clone(),
@@ -211,7 +267,10 @@ impl Node {
             followers: followers.clone(),
             disk_status: disk_status.clone(),
         };
-        tasks.spawn("raft elections", until_stopped(leadership.clone(), elections.clone().run()));
+        tasks.spawn(
+            "raft elections",
+            until_stopped(leadership.clone(), elections.clone().run()),
+        );
         let (answers, member_answers) = watch::channel(MemberAnswers::new());
         let probes = probes::run(raft.clone(), network.clone(), answers);
         tasks.spawn("raft probes", until_stopped(leadership.clone(), probes));
@@ -227,7 +286,11 @@ impl Node {
             shared_data: shared_data.clone(),
         };
 
-        let running = Mutex::new(Some(Running { proposer, drain, db }));
+        let running = Mutex::new(Some(Running {
+            proposer,
+            drain,
+            db,
+        }));
         let inner = Inner {
             id,
             raft,
@@ -244,7 +307,13 @@ impl Node {
             tasks,
             running,
         };
-        Ok((Self { inner: Arc::new(inner) }, service, watcher))
+        Ok((
+            Self {
+                inner: Arc::new(inner),
+            },
+            service,
+            watcher,
+        ))
     }
 
     /// The id of this server.
@@ -260,8 +329,17 @@ impl Node {
     /// When no leader commits them in time (ten seconds on a LAN), too many changes are waiting, or this server stops. A
     /// rejected command is an outcome, not an error.
     pub async fn propose(&self, commands: Vec<Command>) -> Result<Committed, ProposeError> {
-        let proposer = self.running(|running| running.proposer.clone()).ok_or(ProposeError::Stopped)?;
-        proposer.propose(Origin::of(&commands), commands, ProposalRoute::Anywhere, PROPOSE_TIMEOUT).await
+        let proposer = self
+            .running(|running| running.proposer.clone())
+            .ok_or(ProposeError::Stopped)?;
+        proposer
+            .propose(
+                Origin::of(&commands),
+                commands,
+                ProposalRoute::Anywhere,
+                PROPOSE_TIMEOUT,
+            )
+            .await
     }
 
     /// Reads the applied state and its recent changes at one revision. `reader` must be fast and must not
@@ -291,15 +369,21 @@ impl Node {
     /// Waits until this server has applied `revision`. Returns false after `timeout` plus [`Self::stall_time`].
     pub async fn wait_applied(&self, revision: Revision, timeout: Duration) -> bool {
         let mut applied = self.applied();
-        tokio::time::timeout(timeout + self.stall_time(), applied.wait_for(|seen| *seen >= revision))
-            .await
-            .is_ok_and(|w| w.is_ok())
+        tokio::time::timeout(
+            timeout + self.stall_time(),
+            applied.wait_for(|seen| *seen >= revision),
+        )
+        .await
+        .is_ok_and(|w| w.is_ok())
     }
 
     /// The clusterset's time at which the last applied batch was proposed; zero before the first.
     #[must_use]
     pub fn last_batch_at(&self) -> UnixMillis {
-        self.inner.catalog.last_batch().map_or(UnixMillis(0), |last| last.at)
+        self.inner
+            .catalog
+            .last_batch()
+            .map_or(UnixMillis(0), |last| last.at)
     }
 
     /// The clusterset's current time, as estimated by this server. Jumps of its wall clock do not affect it.
@@ -341,23 +425,42 @@ impl Node {
                 _ if voters.contains(id) => MemberRole::Follower,
                 _ => MemberRole::Learner,
             },
-            matched: metrics.replication.as_ref().and_then(|all| all.get(id)?.map(|log_id| log_id.index)),
+            matched: metrics
+                .replication
+                .as_ref()
+                .and_then(|all| all.get(id)?.map(|log_id| log_id.index)),
         });
         let FollowerHealth { quorum_at, stalled } = self.inner.followers.borrow().clone();
         let heartbeat_millis = match quorum_at {
             Some(at) if leadership.is_leader() => u64::try_from(at.elapsed().as_millis()).ok(),
             _ => None,
         };
-        let reported_by =
-            |leader| Some(self.inner.member_answers.borrow().get(&leader)?.as_ref().ok()?.stalled.clone());
+        let reported_by = |leader| {
+            Some(
+                self.inner
+                    .member_answers
+                    .borrow()
+                    .get(&leader)?
+                    .as_ref()
+                    .ok()?
+                    .stalled
+                    .clone(),
+            )
+        };
         NodeStatus {
             round_trips: self.inner.network.measured_round_trips(),
             stalled: leadership.leader.and_then(reported_by).unwrap_or(stalled),
             revision: *self.applied().borrow(),
             last_log_index: metrics.last_log_index.unwrap_or(0),
             snapshot_index: revision_of(metrics.snapshot.as_ref()).0,
-            quorum_millis: metrics.millis_since_quorum_ack.into_iter().chain(heartbeat_millis).min(),
-            disk_bytes: self.running(|running| running.db.size_on_disk()).unwrap_or(0),
+            quorum_millis: metrics
+                .millis_since_quorum_ack
+                .into_iter()
+                .chain(heartbeat_millis)
+                .min(),
+            disk_bytes: self
+                .running(|running| running.db.size_on_disk())
+                .unwrap_or(0),
             members: members.collect(),
             leadership,
         }
@@ -380,9 +483,15 @@ impl Node {
     /// earlier release do not get it.
     pub async fn share(&self, message: &[u8], timeout: Duration) {
         let membership = Arc::clone(&self.inner.raft.metrics().borrow().membership_config);
-        let others = membership.nodes().filter(|(id, _)| ServerId(**id) != self.inner.id);
+        let others = membership
+            .nodes()
+            .filter(|(id, _)| ServerId(**id) != self.inner.id);
         let send = async |(id, record): (&u64, &MemberRecord)| {
-            let sent = self.inner.network.share(ServerId(*id), Some(record), message.to_vec(), timeout).await;
+            let sent = self
+                .inner
+                .network
+                .share(ServerId(*id), Some(record), message.to_vec(), timeout)
+                .await;
             if let Err(error) = sent {
                 tracing::debug!(server = id, error = %chain(&error), "data not shared with a server");
             }
@@ -399,20 +508,36 @@ impl Node {
     /// Whether all members know a set of commands. During an upgrade, the others could not read them.
     pub async fn all_know_commands(&self, set: u32) -> bool {
         let membership = Arc::clone(&self.inner.raft.metrics().borrow().membership_config);
-        let others = membership.nodes().filter(|(id, _)| ServerId(**id) != self.inner.id);
+        let others = membership
+            .nodes()
+            .filter(|(id, _)| ServerId(**id) != self.inner.id);
         let probe = |(id, record): (&u64, &MemberRecord)| {
-            probes::probe(&self.inner.network, ServerId(*id), record.clone(), COMMAND_SET_TIMEOUT)
+            probes::probe(
+                &self.inner.network,
+                ServerId(*id),
+                record.clone(),
+                COMMAND_SET_TIMEOUT,
+            )
         };
         let members = join_all(others.map(probe)).await;
-        members.iter().all(|(_, member)| member.as_ref().is_ok_and(|info| info.command_set >= set))
+        members
+            .iter()
+            .all(|(_, member)| member.as_ref().is_ok_and(|info| info.command_set >= set))
     }
 
     /// Waits until Raft or one of this server's tasks has failed. The process should then exit.
     pub async fn failed(&self) -> RaftFailure {
         let mut metrics = self.inner.raft.metrics();
         let raft = async {
-            let text = match metrics.wait_for(|seen| seen.running_state.is_err()).await.as_deref() {
-                Ok(RaftMetrics { running_state: Err(error), .. }) => error.to_string(),
+            let text = match metrics
+                .wait_for(|seen| seen.running_state.is_err())
+                .await
+                .as_deref()
+            {
+                Ok(RaftMetrics {
+                    running_state: Err(error),
+                    ..
+                }) => error.to_string(),
                 _ => "raft has stopped".to_owned(),
             };
             RaftFailure(text)
@@ -425,8 +550,20 @@ impl Node {
 
     /// Stops all tasks and flushes the disk, without telling the other servers. Later calls do nothing.
     pub async fn shutdown(&self) {
-        let taken = self.inner.running.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let Some(Running { proposer, drain, db }) = taken else { return };
+        let taken = self
+            .inner
+            .running
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        let Some(Running {
+            proposer,
+            drain,
+            db,
+        }) = taken
+        else {
+            return;
+        };
         drop(proposer);
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::error!(%error, "raft panicked");
@@ -442,13 +579,20 @@ impl Node {
     }
 
     fn running<T>(&self, reader: impl FnOnce(&Running) -> T) -> Option<T> {
-        self.inner.running.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(reader)
+        self.inner
+            .running
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_ref()
+            .map(reader)
     }
 }
 
 impl fmt::Debug for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Node").field("id", &self.inner.id).finish_non_exhaustive()
+        f.debug_struct("Node")
+            .field("id", &self.inner.id)
+            .finish_non_exhaustive()
     }
 }
 
@@ -466,10 +610,17 @@ async fn follow_leadership(raft: Raft, leadership: watch::Sender<Leadership>) {
     loop {
         let seen = {
             let metrics = metrics.borrow_and_update();
-            (metrics.vote.leader_id().get_term(), metrics.current_leader.map(ServerId))
+            (
+                metrics.vote.leader_id().get_term(),
+                metrics.current_leader.map(ServerId),
+            )
         };
         leadership.send_if_modified(|present| {
-            let next = Leadership { me: present.me, term: seen.0, leader: seen.1 };
+            let next = Leadership {
+                me: present.me,
+                term: seen.0,
+                leader: seen.1,
+            };
             let changed = *present != next;
             *present = next;
             changed

@@ -25,7 +25,10 @@ impl AsyncRuntime for RuntimeWithoutTimeouts {
     type OneshotReceiver<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotReceiver<T>;
     type OneshotReceiverError = <TokioRuntime as AsyncRuntime>::OneshotReceiverError;
 
-    fn timeout<R, F: Future<Output = R> + OptionalSend>(_: Duration, future: F) -> Self::Timeout<R, F> {
+    fn timeout<R, F: Future<Output = R> + OptionalSend>(
+        _: Duration,
+        future: F,
+    ) -> Self::Timeout<R, F> {
         future.never_error()
     }
 

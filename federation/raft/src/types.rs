@@ -43,19 +43,32 @@ pub(crate) struct MemberRecord {
 impl MemberRecord {
     /// An initial member of a new or restored group.
     pub(crate) fn initial(member: Member, store: Option<StoreId>) -> Self {
-        Self { api: member.api, raft: member.raft, store, added: false }
+        Self {
+            api: member.api,
+            raft: member.raft,
+            store,
+            added: false,
+        }
     }
 
     /// A member that joins an existing group.
     pub(crate) fn added(member: Member, store: Option<StoreId>) -> Self {
-        Self { api: member.api, raft: member.raft, store, added: true }
+        Self {
+            api: member.api,
+            raft: member.raft,
+            store,
+            added: true,
+        }
     }
 
     /// The server's addresses. `configured` holds those from the configuration file, if any.
     pub(crate) fn member(&self, configured: Option<&Member>) -> Member {
         match configured {
             Some(configured) if !self.added => configured.clone(),
-            _ => Member { api: self.api.clone(), raft: self.raft.clone() },
+            _ => Member {
+                api: self.api.clone(),
+                raft: self.raft.clone(),
+            },
         }
     }
 }
@@ -90,5 +103,6 @@ pub(crate) fn node_id(server: ServerId) -> u64 {
 /// Whether a majority of the voters `agrees`. During a change of the voters, both the old and the new ones need a majority.
 pub(crate) fn is_quorum(membership: &Membership, agrees: impl Fn(ServerId) -> bool) -> bool {
     let mut configs = membership.get_joint_config().iter();
-    configs.all(|voters| voters.iter().filter(|id| agrees(ServerId(**id))).count() > voters.len() / 2)
+    configs
+        .all(|voters| voters.iter().filter(|id| agrees(ServerId(**id))).count() > voters.len() / 2)
 }

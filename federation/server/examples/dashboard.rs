@@ -6,7 +6,11 @@
 //!
 //! It prints the URL and runs until Ctrl-C. One cluster is disconnected and one is being drained. With DIRECTORY it
 //! saves screenshots of all pages there, in the light and dark theme and for a phone, and exits.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "an example may panic")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "an example may panic"
+)]
 #![allow(dead_code, reason = "the harness has more than is needed here")]
 
 #[path = "../tests/it/browser.rs"]
@@ -31,10 +35,19 @@ const LEASE_EXPIRY: Duration = Duration::from_secs(13);
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let size = |at: usize, default| arguments.get(at).map_or(default, |size| size.parse().unwrap());
-    let sample = SampleClusterset { clusters: size(0, 7), services: size(1, 60) };
+    let size = |at: usize, default| {
+        arguments
+            .get(at)
+            .map_or(default, |size| size.parse().unwrap())
+    };
+    let sample = SampleClusterset {
+        clusters: size(0, 7),
+        services: size(1, 60),
+    };
     let screenshots = arguments.get(2).map(PathBuf::from);
-    tokio::runtime::Runtime::new().unwrap().block_on(show(sample, screenshots));
+    tokio::runtime::Runtime::new()
+        .unwrap()
+        .block_on(show(sample, screenshots));
 }
 
 async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
@@ -68,7 +81,11 @@ async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
     let report = async {
         loop {
             for n in (0..sample.clusters).filter(|n| *n != 2) {
-                federation.agent(0, &sample.cluster(n)).measure(sample.geo_failover_report(n)).await.unwrap();
+                federation
+                    .agent(0, &sample.cluster(n))
+                    .measure(sample.geo_failover_report(n))
+                    .await
+                    .unwrap();
             }
             tokio::time::sleep(Duration::from_secs(5)).await;
         }
@@ -81,7 +98,11 @@ async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
     federation.stop().await;
 }
 
-async fn save_screenshots(address: &str, sample: SampleClusterset, directory: &Path) -> anyhow::Result<()> {
+async fn save_screenshots(
+    address: &str,
+    sample: SampleClusterset,
+    directory: &Path,
+) -> anyhow::Result<()> {
     let mut browser = Browser::start().await?.unwrap();
     let (cluster, service) = (sample.cluster(0), sample.service(11));
     let pages = [
@@ -90,7 +111,10 @@ async fn save_screenshots(address: &str, sample: SampleClusterset, directory: &P
         ("namespace", "graph?namespace=shop".to_owned()),
         ("map", "map".to_owned()),
         ("cluster", format!("map?cluster={cluster}")),
-        ("latency", format!("latency?from={cluster}&to={}", sample.cluster(3))),
+        (
+            "latency",
+            format!("latency?from={cluster}&to={}", sample.cluster(3)),
+        ),
         ("services", "services".to_owned()),
         ("service", format!("services/{service}")),
         ("capacity", "services/shop/checkout".to_owned()),
@@ -100,15 +124,25 @@ async fn save_screenshots(address: &str, sample: SampleClusterset, directory: &P
         ("servers", "servers".to_owned()),
         ("audit", "audit".to_owned()),
     ];
-    for (kind, width, height, scheme) in
-        [("light", 1280, 860, "light"), ("dark", 1280, 860, "dark"), ("phone", 360, 780, "light")]
-    {
+    for (kind, width, height, scheme) in [
+        ("light", 1280, 860, "light"),
+        ("dark", 1280, 860, "dark"),
+        ("phone", 360, 780, "light"),
+    ] {
         browser.set_screen(width, height, scheme).await?;
         for (name, path) in &pages {
-            browser.open(&format!("{address}{path}"), &["Command line"]).await?;
-            let first_paint = "performance.getEntriesByName('first-contentful-paint')[0]?.startTime";
-            println!("{kind} {name}: first paint after {} ms", browser.evaluate(first_paint).await?);
-            let taken = browser.call("Page.captureScreenshot", json!({ "format": "png" })).await?;
+            browser
+                .open(&format!("{address}{path}"), &["Command line"])
+                .await?;
+            let first_paint =
+                "performance.getEntriesByName('first-contentful-paint')[0]?.startTime";
+            println!(
+                "{kind} {name}: first paint after {} ms",
+                browser.evaluate(first_paint).await?
+            );
+            let taken = browser
+                .call("Page.captureScreenshot", json!({ "format": "png" }))
+                .await?;
             let png = STANDARD.decode(taken["data"].as_str().unwrap_or_default())?;
             std::fs::write(directory.join(format!("{name}-{kind}.png")), png)?;
         }

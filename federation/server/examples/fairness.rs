@@ -5,7 +5,11 @@
 //!
 //! Each round takes SECONDS alone and SECONDS under load. All rounds run twice: with the default limits, and without
 //! rate limit, where only the queue ensures fairness.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "an example may panic")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "an example may panic"
+)]
 #![allow(dead_code, reason = "the harness has more than is needed here")]
 
 #[path = "../tests/it/harness.rs"]
@@ -36,11 +40,19 @@ fn main() {
 }
 
 async fn compare() {
-    let mut args = std::env::args().skip(1).map(|arg| arg.parse::<u64>().unwrap());
+    let mut args = std::env::args()
+        .skip(1)
+        .map(|arg| arg.parse::<u64>().unwrap());
     let (seconds, rounds) = (args.next().unwrap_or(10), args.next().unwrap_or(3));
-    let lifted =
-        Limits { changes_per_second: NonZeroU32::MAX, changes_burst: NonZeroU32::MAX, ..Limits::default() };
-    for (case, limits) in [("default limits", Limits::default()), ("no rate limit", lifted)] {
+    let lifted = Limits {
+        changes_per_second: NonZeroU32::MAX,
+        changes_burst: NonZeroU32::MAX,
+        ..Limits::default()
+    };
+    for (case, limits) in [
+        ("default limits", Limits::default()),
+        ("no rate limit", lifted),
+    ] {
         let federation = Federation::start_with(limits).await;
         let server = federation.follower().await;
         let busy_enabled = Arc::new(AtomicBool::new(false));
@@ -49,8 +61,20 @@ async fn compare() {
         let busy = open_publisher(&federation, server, "busy", '2').await;
         let quiet_renewals = tokio::spawn(renew_lease(federation.agent(server, "quiet"), '1'));
         let busy_renewals = tokio::spawn(renew_lease(federation.agent(server, "busy"), '2'));
-        let task = tokio::spawn(run_busy_cluster(busy, Arc::clone(&busy_enabled), Arc::clone(&busy_writes)));
-        measure(case, quiet, &busy_enabled, &busy_writes, Duration::from_secs(seconds), rounds).await;
+        let task = tokio::spawn(run_busy_cluster(
+            busy,
+            Arc::clone(&busy_enabled),
+            Arc::clone(&busy_writes),
+        ));
+        measure(
+            case,
+            quiet,
+            &busy_enabled,
+            &busy_writes,
+            Duration::from_secs(seconds),
+            rounds,
+        )
+        .await;
         for task in [task, quiet_renewals, busy_renewals] {
             task.abort();
         }
@@ -58,28 +82,49 @@ async fn compare() {
     }
 }
 
-async fn open_publisher(federation: &Federation, server: usize, cluster: &str, digit: char) -> Publisher {
-    let mut publisher = Publisher::open(federation.agent(server, cluster)).await.unwrap();
-    publisher.commit(Request::Hello(hello(cluster, digit))).await;
+async fn open_publisher(
+    federation: &Federation,
+    server: usize,
+    cluster: &str,
+    digit: char,
+) -> Publisher {
+    let mut publisher = Publisher::open(federation.agent(server, cluster))
+        .await
+        .unwrap();
+    publisher
+        .commit(Request::Hello(hello(cluster, digit)))
+        .await;
     publisher
 }
 
 /// Renews a lease every three seconds, like an agent.
 async fn renew_lease(
-    mut agent: federation_api::federation::federation_client::FederationClient<tonic::transport::Channel>,
+    mut agent: federation_api::federation::federation_client::FederationClient<
+        tonic::transport::Channel,
+    >,
     digit: char,
 ) {
     let (reports, requests) = tokio::sync::mpsc::channel(1);
     let stream = tokio_stream::wrappers::ReceiverStream::new(requests);
     let mut leases = agent.report(stream).await.unwrap().into_inner();
     loop {
-        reports.send(wire::ReportRequest { instance: instance(digit), ..Default::default() }).await.unwrap();
+        reports
+            .send(wire::ReportRequest {
+                instance: instance(digit),
+                ..Default::default()
+            })
+            .await
+            .unwrap();
         leases.message().await.unwrap();
         tokio::time::sleep(Duration::from_secs(3)).await;
     }
 }
 
-async fn run_busy_cluster(mut busy: Publisher, busy_enabled: Arc<AtomicBool>, busy_writes: Arc<AtomicU64>) {
+async fn run_busy_cluster(
+    mut busy: Publisher,
+    busy_enabled: Arc<AtomicBool>,
+    busy_writes: Arc<AtomicU64>,
+) {
     let note = [("note".to_owned(), "x".repeat(WRITE_BYTES))];
     let mut generation = 0;
     let mut pending = 0;
@@ -87,7 +132,10 @@ async fn run_busy_cluster(mut busy: Publisher, busy_enabled: Arc<AtomicBool>, bu
         if busy_enabled.load(Ordering::Relaxed) && pending < MAX_PENDING {
             generation += 1;
             let name = format!("s{}", generation % 100);
-            let put = wire::Export { annotations: note.clone().into(), ..export(&name, generation, &[]) };
+            let put = wire::Export {
+                annotations: note.clone().into(),
+                ..export(&name, generation, &[])
+            };
             busy.send(Request::Put(put)).await;
             pending += 1;
         } else if pending > 0 {
@@ -119,7 +167,9 @@ async fn measure(
             while started.elapsed() < time {
                 generation += 1;
                 let sent = Instant::now();
-                quiet.commit(Request::Put(export("quiet", generation, &[]))).await;
+                quiet
+                    .commit(Request::Put(export("quiet", generation, &[])))
+                    .await;
                 latencies.push(sent.elapsed());
                 tokio::time::sleep(PAUSE).await;
             }
@@ -129,12 +179,17 @@ async fn measure(
     let millis = |latencies: &mut Vec<Duration>, percent: usize| {
         latencies.sort_unstable();
         let at = (latencies.len() * percent / 100).min(latencies.len().saturating_sub(1));
-        latencies.get(at).map_or(f64::NAN, |latency| latency.as_secs_f64() * 1_000.0)
+        latencies
+            .get(at)
+            .map_or(f64::NAN, |latency| latency.as_secs_f64() * 1_000.0)
     };
     let [alone, under_load] = &mut latencies;
     for percent in [50, 99] {
         let (one, other) = (millis(alone, percent), millis(under_load, percent));
-        println!("{case}: p{percent} alone {one:.2} ms, under load {other:.2} ms, ratio {:.2}", other / one);
+        println!(
+            "{case}: p{percent} alone {one:.2} ms, under load {other:.2} ms, ratio {:.2}",
+            other / one
+        );
     }
     let busy = busy_writes.load(Ordering::Relaxed);
     println!(

@@ -21,8 +21,8 @@ use federation_kit::long_link::{PING_INTERVAL, PING_TIMEOUT};
 use federation_kit::readiness::{Readiness, ReadinessGate};
 use federation_model::Command;
 use federation_raft::{
-    Clock, DiskSpace, JoinState, Leadership, ListenError, Node, NodeConfig, PeerListener, StartError,
-    StoreError,
+    Clock, DiskSpace, JoinState, Leadership, ListenError, Node, NodeConfig, PeerListener,
+    StartError, StoreError,
 };
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
@@ -83,24 +83,43 @@ impl Listeners {
         };
         let api_tls = server_config(api_tls).or_exit(Exit::Internal)?;
         let api = TlsIncoming::bind(config.api_listen, api_tls, ports.api).await?;
-        let api =
-            api.limit_clients(ClientLimits::unauthenticated(MAX_JOINING_CONNECTIONS, AUTHENTICATION_TIMEOUT));
+        let api = api.limit_clients(ClientLimits::unauthenticated(
+            MAX_JOINING_CONNECTIONS,
+            AUTHENTICATION_TIMEOUT,
+        ));
         let (identity, bundles) = (trust.identity(), trust.bundles());
-        let raft = PeerListener::bind(config.raft_listen, trust.clusterset(), identity, bundles, ports.raft);
+        let raft = PeerListener::bind(
+            config.raft_listen,
+            trust.clusterset(),
+            identity,
+            bundles,
+            ports.raft,
+        );
         let raft = raft.await.map_err(|error| match error {
             ListenError::Bind(error) => error.into(),
             ListenError::Tls(_) => Failure::new(Exit::Internal, error),
         })?;
         let http = AdminServer::bind(config.http_listen, process.readiness.clone()).await?;
         let bundles = match &config.bundle_endpoint {
-            Some(endpoint) => Some(BundleEndpoint::bind(endpoint, trust.identity(), ports.bundles).await?),
+            Some(endpoint) => {
+                Some(BundleEndpoint::bind(endpoint, trust.identity(), ports.bundles).await?)
+            }
             None => None,
         };
         let dashboard = match &config.dashboard {
             Some(page) => Some(DashboardPort::bind(page, trust.identity(), ports.dashboard).await?),
             None => None,
         };
-        Ok(Self { trust, registry, metrics, api, raft, http, bundles, dashboard })
+        Ok(Self {
+            trust,
+            registry,
+            metrics,
+            api,
+            raft,
+            http,
+            bundles,
+            dashboard,
+        })
     }
 
     /// gRPC address for agents and operators.
@@ -151,10 +170,23 @@ pub struct App {
 
 impl App {
     /// Opens the data directory and starts the Raft node.
-    pub async fn build(config: Config, listeners: Listeners, process: &Process) -> Result<Self, Failure> {
-        let Listeners { trust, mut registry, metrics, api, raft, http, bundles, dashboard: dashboard_port } =
-            listeners;
-        let raft_metrics = federation_raft::Metrics::register(registry.sub_registry_with_prefix("isthmus"));
+    pub async fn build(
+        config: Config,
+        listeners: Listeners,
+        process: &Process,
+    ) -> Result<Self, Failure> {
+        let Listeners {
+            trust,
+            mut registry,
+            metrics,
+            api,
+            raft,
+            http,
+            bundles,
+            dashboard: dashboard_port,
+        } = listeners;
+        let raft_metrics =
+            federation_raft::Metrics::register(registry.sub_registry_with_prefix("isthmus"));
         let node = Node::start(NodeConfig {
             id: config.id,
             clusterset: config.clusterset.clone(),
@@ -164,7 +196,10 @@ impl App {
             identity: trust.identity(),
             bundles: trust.bundles(),
             listener: raft,
-            disk_space: DiskSpace::of(&config.data_dir, config.min_free_mib.saturating_mul(1024 * 1024)),
+            disk_space: DiskSpace::of(
+                &config.data_dir,
+                config.min_free_mib.saturating_mul(1024 * 1024),
+            ),
             timing: config.timing,
             clock: Clock::system(),
             metrics: raft_metrics,
@@ -189,7 +224,9 @@ impl App {
         registry.register_collector(Box::new(HealthCollector(context.health.clone())));
         let (identity, ca_not_after) = (context.trust.identity(), context.trust.ca_not_after());
         ExpiryMetrics::default()
-            .certificate("server", move || identity.get().map(|identity| identity.not_after()))
+            .certificate("server", move || {
+                identity.get().map(|identity| identity.not_after())
+            })
             .certificate("clusterset_authority", move || Some(ca_not_after))
             .register(&mut registry);
         let lags = Arc::clone(&context.watch.lags);
@@ -199,7 +236,11 @@ impl App {
             .metrics(registry)
             .config(config.to_text())
             .json("/status", move || status::status(&status_context));
-        let http = if loopback.is_some() { http.merge(dashboard.loopback_routes()) } else { http };
+        let http = if loopback.is_some() {
+            http.merge(dashboard.loopback_routes())
+        } else {
+            http
+        };
         tracing::info!(
             server = %config.id,
             clusterset = %config.clusterset,
@@ -209,7 +250,17 @@ impl App {
         );
         let vips = config.vips;
         let history = config.data_dir.join("history");
-        Ok(Self { context, vips, api, http, bundles, dashboard, dashboard_port, fetcher, history })
+        Ok(Self {
+            context,
+            vips,
+            api,
+            http,
+            bundles,
+            dashboard,
+            dashboard_port,
+            fetcher,
+            history,
+        })
     }
 
     /// The Raft node, which holds the catalog.
@@ -226,11 +277,24 @@ impl App {
 
     /// Serves until the drain: calls and streams end first, then the Raft node stops.
     pub fn run(self, process: &Process) {
-        let Self { context, vips, api, http, bundles, dashboard, dashboard_port, fetcher, history } = self;
+        let Self {
+            context,
+            vips,
+            api,
+            http,
+            bundles,
+            dashboard,
+            dashboard_port,
+            fetcher,
+            history,
+        } = self;
         let tasks = &process.tasks;
         // Registered before the HTTP port is served, so that `/readyz` does not report ready too early.
         let gate = process.readiness.register(LEADER_KNOWN);
-        tasks.spawn("readiness", track_readiness(context.node.clone(), process.readiness.clone(), gate));
+        tasks.spawn(
+            "readiness",
+            track_readiness(context.node.clone(), process.readiness.clone(), gate),
+        );
         tasks.spawn("http", http.run(process.drain.clone()));
         let (node, clusterset) = (context.node.clone(), context.trust.clusterset().clone());
         let revoked = revocation::follow(node, clusterset, Arc::clone(&context.revoked));
@@ -242,22 +306,37 @@ impl App {
         tasks.spawn("unused VIPs", until_drained(release, process.drain.clone()));
         tasks.spawn(
             "command set",
-            until_drained(command_set::raise(context.node.clone()), process.drain.clone()),
+            until_drained(
+                command_set::raise(context.node.clone()),
+                process.drain.clone(),
+            ),
         );
         let shared = Arc::clone(&context);
         let health = async move { shared.health.clone().run(&shared, history).await };
         tasks.spawn("health", until_drained(health, process.drain.clone()));
         let shared = Arc::clone(&context);
         let federated = async move {
-            shared.federated.follow(&fetcher, &shared.node, &shared.trust, &shared.metrics).await;
+            shared
+                .federated
+                .follow(&fetcher, &shared.node, &shared.trust, &shared.metrics)
+                .await;
         };
-        tasks.spawn("federated bundles", until_drained(federated, process.drain.clone()));
+        tasks.spawn(
+            "federated bundles",
+            until_drained(federated, process.drain.clone()),
+        );
         let trust = Arc::clone(&context.trust);
         let renewal = async move { trust.keep_renewed().await };
-        tasks.spawn("server certificate", until_drained(renewal, process.drain.clone()));
+        tasks.spawn(
+            "server certificate",
+            until_drained(renewal, process.drain.clone()),
+        );
         if let Some(bundles) = bundles {
             let (node, trust) = (context.node.clone(), Arc::clone(&context.trust));
-            tasks.spawn_fallible("bundle endpoint", bundles.run(node, trust, process.drain.clone()));
+            tasks.spawn_fallible(
+                "bundle endpoint",
+                bundles.run(node, trust, process.drain.clone()),
+            );
         }
         if let Some(port) = dashboard_port {
             let serving = port.run(dashboard, process.drain.clone());
@@ -285,7 +364,11 @@ enum ServeError {
     Node(federation_raft::RaftFailure),
 }
 
-async fn serve(context: Arc<Context>, api: TlsIncoming, drain: DrainWatcher) -> Result<(), ServeError> {
+async fn serve(
+    context: Arc<Context>,
+    api: TlsIncoming,
+    drain: DrainWatcher,
+) -> Result<(), ServeError> {
     let node = context.node.clone();
     let federation = FederationServer::new(FederationService(Arc::clone(&context)))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -339,11 +422,19 @@ async fn track_readiness(node: Node, readiness: Readiness, mut gate: ReadinessGa
         }
     }
     loop {
-        if leadership.wait_for(|seen| seen.leader.is_some()).await.is_err() {
+        if leadership
+            .wait_for(|seen| seen.leader.is_some())
+            .await
+            .is_err()
+        {
             return;
         }
         drop(gate);
-        if leadership.wait_for(|seen| seen.leader.is_none()).await.is_err() {
+        if leadership
+            .wait_for(|seen| seen.leader.is_none())
+            .await
+            .is_err()
+        {
             return;
         }
         gate = readiness.register(LEADER_KNOWN);
@@ -355,7 +446,8 @@ async fn sync_vip_ranges(node: Node, configured: VipConfig) {
     let vips = configured.ranges();
     let mut leadership = node.leadership();
     while leadership.wait_for(Leadership::is_leader).await.is_ok() {
-        let (present, in_use) = node.read(|state, _| (state.vip_ranges(), state.has_assigned_vips()));
+        let (present, in_use) =
+            node.read(|state, _| (state.vip_ranges(), state.has_assigned_vips()));
         if present != vips && !in_use {
             if let Err(error) = node.propose(vec![Command::Configure { vips }]).await {
                 tracing::warn!(%error, "VIP ranges could not be replicated; retrying");

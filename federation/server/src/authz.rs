@@ -18,7 +18,9 @@ use crate::services::Context;
 /// A status with a machine-readable reason in its metadata.
 pub fn status_with_reason(code: Code, reason: &'static str, message: impl Into<String>) -> Status {
     let mut status = Status::new(code, message);
-    status.metadata_mut().insert(REASON, tonic::metadata::MetadataValue::from_static(reason));
+    status
+        .metadata_mut()
+        .insert(REASON, tonic::metadata::MetadataValue::from_static(reason));
     status
 }
 
@@ -34,38 +36,74 @@ pub struct Caller {
 }
 
 /// Requires an agent; returns its cluster.
-pub fn require_agent(context: &Context, extensions: &Extensions) -> Result<(ClusterId, Caller), Status> {
+pub fn require_agent(
+    context: &Context,
+    extensions: &Extensions,
+) -> Result<(ClusterId, Caller), Status> {
     as_agent(context, authenticate(context, extensions, verify_peer)?)
 }
 
 /// Requires an agent whose certificate is valid or can still be renewed; returns its cluster.
-pub fn require_renewing_agent(context: &Context, extensions: &Extensions) -> Result<ClusterId, Status> {
-    as_agent(context, authenticate(context, extensions, verify_for_renewal)?).map(|(cluster, _)| cluster)
+pub fn require_renewing_agent(
+    context: &Context,
+    extensions: &Extensions,
+) -> Result<ClusterId, Status> {
+    as_agent(
+        context,
+        authenticate(context, extensions, verify_for_renewal)?,
+    )
+    .map(|(cluster, _)| cluster)
 }
 
 fn as_agent(context: &Context, caller: Caller) -> Result<(ClusterId, Caller), Status> {
     match &caller.role {
         Role::Agent(cluster) => Ok((cluster.clone(), caller)),
-        _ => Err(context.refuse(Code::PermissionDenied, "not_an_agent", "only agents may use this RPC")),
+        _ => Err(context.refuse(
+            Code::PermissionDenied,
+            "not_an_agent",
+            "only agents may use this RPC",
+        )),
     }
 }
 
 /// Requires an operator; returns its name.
-pub fn require_operator(context: &Context, extensions: &Extensions) -> Result<(String, Caller), Status> {
+pub fn require_operator(
+    context: &Context,
+    extensions: &Extensions,
+) -> Result<(String, Caller), Status> {
     let caller = authenticate(context, extensions, verify_peer)?;
     match &caller.role {
         Role::Admin(name) => Ok((name.clone(), caller)),
-        _ => Err(context.refuse(Code::PermissionDenied, "not_an_admin", "only operators may use this RPC")),
+        _ => Err(context.refuse(
+            Code::PermissionDenied,
+            "not_an_admin",
+            "only operators may use this RPC",
+        )),
     }
 }
 
 type Verify = fn(&[CertificateDer<'_>], &BundleSet, UnixTime) -> Result<VerifiedPeer, PeerError>;
 
-fn authenticate(context: &Context, extensions: &Extensions, verify: Verify) -> Result<Caller, Status> {
-    let refuse =
-        |reason| context.refuse(Code::Unauthenticated, reason, "a valid client certificate is required");
-    let connection = extensions.get::<TlsPeer>().ok_or_else(|| refuse("no_certificate"))?;
-    let peer = verify(&connection.chain, &context.trust.bundles().load(), UnixTime::now());
+fn authenticate(
+    context: &Context,
+    extensions: &Extensions,
+    verify: Verify,
+) -> Result<Caller, Status> {
+    let refuse = |reason| {
+        context.refuse(
+            Code::Unauthenticated,
+            reason,
+            "a valid client certificate is required",
+        )
+    };
+    let connection = extensions
+        .get::<TlsPeer>()
+        .ok_or_else(|| refuse("no_certificate"))?;
+    let peer = verify(
+        &connection.chain,
+        &context.trust.bundles().load(),
+        UnixTime::now(),
+    );
     let peer = peer.map_err(|error| refuse(error.reason()))?;
     let issued = connection
         .chain
@@ -73,7 +111,11 @@ fn authenticate(context: &Context, extensions: &Extensions, verify: Verify) -> R
         .and_then(|leaf| lifetime_of(leaf).ok())
         .map(crate::trust::Trust::issued_at)
         .unwrap_or_default();
-    let caller = Caller { role: role(&peer.id, Some(context.trust.clusterset())), peer, issued };
+    let caller = Caller {
+        role: role(&peer.id, Some(context.trust.clusterset())),
+        peer,
+        issued,
+    };
     context.check_not_revoked(&caller)?;
     Ok(caller)
 }

@@ -44,17 +44,31 @@ impl BundleEndpoint {
     }
 
     /// Serves until the drain.
-    pub async fn run(self, node: Node, trust: Arc<Trust>, drain: DrainWatcher) -> std::io::Result<()> {
+    pub async fn run(
+        self,
+        node: Node,
+        trust: Arc<Trust>,
+        drain: DrainWatcher,
+    ) -> std::io::Result<()> {
         let router = Router::new()
             .route(
                 "/",
-                get(async |State(bundles): State<Bundles>| respond(Some(bundles.clusterset_bundle()))),
+                get(async |State(bundles): State<Bundles>| {
+                    respond(Some(bundles.clusterset_bundle()))
+                }),
             )
             .route(
                 "/{domain}",
-                get(async |State(bundles): State<Bundles>, Path(domain): Path<String>| {
-                    respond(domain.parse().ok().and_then(|domain| bundles.bundle_of(&domain)))
-                }),
+                get(
+                    async |State(bundles): State<Bundles>, Path(domain): Path<String>| {
+                        respond(
+                            domain
+                                .parse()
+                                .ok()
+                                .and_then(|domain| bundles.bundle_of(&domain)),
+                        )
+                    },
+                ),
             )
             .with_state(Bundles { node, trust });
         self.0.serve(router, drain).await
@@ -83,9 +97,15 @@ impl Bundles {
 
 fn respond(bundle: Option<Bundle>) -> Response {
     match bundle {
-        Some(bundle) => ([(header::CONTENT_TYPE, "application/json")], to_jwks(&bundle)).into_response(),
-        None => {
-            (StatusCode::NOT_FOUND, "no cluster of this clusterset has this trust domain\n").into_response()
-        }
+        Some(bundle) => (
+            [(header::CONTENT_TYPE, "application/json")],
+            to_jwks(&bundle),
+        )
+            .into_response(),
+        None => (
+            StatusCode::NOT_FOUND,
+            "no cluster of this clusterset has this trust domain\n",
+        )
+            .into_response(),
     }
 }

@@ -18,7 +18,10 @@ pub(crate) async fn raise(node: Node) {
         && node.read(|state, _| state.command_set()) < COMMAND_SET
     {
         if let Some(set) = newest_common_set(&node).await {
-            match node.propose(vec![Command::RaiseCommandSet { to: set }]).await {
+            match node
+                .propose(vec![Command::RaiseCommandSet { to: set }])
+                .await
+            {
                 Ok(_) => tracing::info!(set, "all servers know a newer set of commands"),
                 Err(error) => tracing::debug!(%error, "cannot record the command set"),
             }
@@ -31,7 +34,10 @@ pub(crate) async fn raise(node: Node) {
 /// The newest set that all servers know, if it is above the recorded set. A group of mixed releases gets the features of the oldest.
 async fn newest_common_set(node: &Node) -> Option<u32> {
     let recorded = node.read(|state, _| state.command_set());
-    for set in (FIRST_RECORDED_SET..=COMMAND_SET).rev().take_while(|set| *set > recorded) {
+    for set in (FIRST_RECORDED_SET..=COMMAND_SET)
+        .rev()
+        .take_while(|set| *set > recorded)
+    {
         if node.all_know_commands(set).await {
             return Some(set);
         }

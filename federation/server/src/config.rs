@@ -106,7 +106,11 @@ pub struct VipConfig {
 
 impl Default for VipConfig {
     fn default() -> Self {
-        Self { v4: None, v6: None, keep_hours: 24 }
+        Self {
+            v4: None,
+            v6: None,
+            keep_hours: 24,
+        }
     }
 }
 
@@ -121,7 +125,10 @@ impl VipConfig {
     #[must_use]
     pub fn ranges(self) -> VipRanges {
         let default = VipRanges::FOR_NEW_CLUSTERSETS;
-        VipRanges { v4: self.v4.unwrap_or(default.v4), v6: self.v6.unwrap_or(default.v6) }
+        VipRanges {
+            v4: self.v4.unwrap_or(default.v4),
+            v6: self.v6.unwrap_or(default.v6),
+        }
     }
 
     /// Whether a configured range is that of `present`.
@@ -143,7 +150,10 @@ impl Config {
         match config.validation_error() {
             None => match config.clusterset_of_ca() {
                 Some(found) if found != config.clusterset => {
-                    let problem = format!("this is the CA of clusterset {found}, not {}", config.clusterset);
+                    let problem = format!(
+                        "this is the CA of clusterset {found}, not {}",
+                        config.clusterset
+                    );
                     Err(ConfigError::invalid(path, "ca.cert", problem))
                 }
                 _ => Ok(config),
@@ -164,7 +174,10 @@ impl Config {
         for (index, member) in self.members.iter().enumerate() {
             for (key, address) in [("api", &member.api), ("raft", &member.raft)] {
                 if !is_host_port(address) {
-                    return Some((format!("members[{index}].{key}"), "is not host:port".to_owned()));
+                    return Some((
+                        format!("members[{index}].{key}"),
+                        "is not host:port".to_owned(),
+                    ));
                 }
             }
             if seen.insert(member.id, index).is_some() {
@@ -175,24 +188,50 @@ impl Config {
             }
         }
         if !seen.contains_key(&self.id) {
-            return Some(("members".to_owned(), format!("this server, {}, is not listed", self.id)));
+            return Some((
+                "members".to_owned(),
+                format!("this server, {}, is not listed", self.id),
+            ));
         }
         if self.vips.ranges().capacity() == 0 {
-            return Some(("vips".to_owned(), "a range has no room for any address".to_owned()));
+            return Some((
+                "vips".to_owned(),
+                "a range has no room for any address".to_owned(),
+            ));
         }
         // The dashboard shows it as a link, so other schemes could run scripts.
         let is_web = |url: &String| url.starts_with("https://") || url.starts_with("http://");
         if !self.grafana_url.iter().all(is_web) {
-            return Some(("grafana_url".to_owned(), "is not an http:// or https:// URL".to_owned()));
+            return Some((
+                "grafana_url".to_owned(),
+                "is not an http:// or https:// URL".to_owned(),
+            ));
         }
-        let invalid = self.advertise_servers.iter().flatten().position(|address| !is_host_port(address));
-        invalid.map(|index| (format!("advertise_servers[{index}]"), "is not host:port".to_owned()))
+        let invalid = self
+            .advertise_servers
+            .iter()
+            .flatten()
+            .position(|address| !is_host_port(address));
+        invalid.map(|index| {
+            (
+                format!("advertise_servers[{index}]"),
+                "is not host:port".to_owned(),
+            )
+        })
     }
 
     /// The initial voters by ID.
     #[must_use]
     pub fn voters(&self) -> BTreeMap<ServerId, Member> {
-        let member = |m: &MemberConfig| (m.id, Member { api: m.api.clone(), raft: m.raft.clone() });
+        let member = |m: &MemberConfig| {
+            (
+                m.id,
+                Member {
+                    api: m.api.clone(),
+                    raft: m.raft.clone(),
+                },
+            )
+        };
         self.members.iter().map(member).collect()
     }
 
@@ -232,24 +271,44 @@ mod tests {
     fn defaults_are_filled_in() {
         let config = load(GOOD).unwrap();
         assert_eq!(config.vips.ranges(), VipRanges::FOR_NEW_CLUSTERSETS);
-        assert_eq!((config.limits.exports, config.limits.memory_bytes), (5_000, None));
-        let config =
-            load(&format!("{GOOD}\nlimits = {{ exports = 7, memory_bytes = 1_000_000_000 }}")).unwrap();
-        assert_eq!((config.limits.exports, config.limits.memory_bytes), (7, Some(1_000_000_000)));
+        assert_eq!(
+            (config.limits.exports, config.limits.memory_bytes),
+            (5_000, None)
+        );
+        let config = load(&format!(
+            "{GOOD}\nlimits = {{ exports = 7, memory_bytes = 1_000_000_000 }}"
+        ))
+        .unwrap();
+        assert_eq!(
+            (config.limits.exports, config.limits.memory_bytes),
+            (7, Some(1_000_000_000))
+        );
         assert!(!config.join && config.advertise_servers.is_none());
     }
 
     #[test]
     fn errors_name_the_key() {
         let cases = [
-            (GOOD.replace("id = 1\n", "id = 7\n"), "this server, 7, is not listed"),
+            (
+                GOOD.replace("id = 1\n", "id = 7\n"),
+                "this server, 7, is not listed",
+            ),
             (GOOD.replace("id = 2", "id = 1"), "members[1].id"),
             (GOOD.replace("\"b:2\"", "\"b\""), "members[1].raft"),
             (GOOD.replace("\"b:1\"", "\"b:0\""), "members[1].api"),
-            (format!("{GOOD}\nvips.v4 = \"10.0.0.0/32\""), "no room for any address"),
+            (
+                format!("{GOOD}\nvips.v4 = \"10.0.0.0/32\""),
+                "no room for any address",
+            ),
             (format!("{GOOD}\nvip = 1"), "vip"),
-            (format!("{GOOD}\nadvertise_servers = [\"x:1\", \"y\"]"), "advertise_servers[1]"),
-            (format!("{GOOD}\nlimits = {{ streams = 0 }}"), "expected a nonzero u32"),
+            (
+                format!("{GOOD}\nadvertise_servers = [\"x:1\", \"y\"]"),
+                "advertise_servers[1]",
+            ),
+            (
+                format!("{GOOD}\nlimits = {{ streams = 0 }}"),
+                "expected a nonzero u32",
+            ),
             (format!("{GOOD}\nlimits = {{ export = 1 }}"), "export"),
             (GOOD.replace("\"lab\"", "\"Lab\""), "clusterset"),
         ];

@@ -62,8 +62,10 @@ impl Dashboard {
 
     fn routes(&self, access: Access) -> Router {
         let state = Arc::clone(&self.0);
-        let mut data =
-            api::routes().layer(from_fn_with_state((access, Arc::clone(&state)), access::check_session));
+        let mut data = api::routes().layer(from_fn_with_state(
+            (access, Arc::clone(&state)),
+            access::check_session,
+        ));
         if access == Access::SignedIn {
             data = data.merge(api::session_routes()).merge(traffic::routes());
         }

@@ -100,15 +100,25 @@ async fn refresh(
 ) -> Result<u32, FetchError> {
     let endpoint_bundle = match &relationship.profile {
         EndpointProfile::HttpsWeb => None,
-        EndpointProfile::HttpsSpiffe { endpoint_id } => known_bundle(node, trust, endpoint_id.trust_domain()),
+        EndpointProfile::HttpsSpiffe { endpoint_id } => {
+            known_bundle(node, trust, endpoint_id.trust_domain())
+        }
     };
-    let bundle = fetcher.fetch(domain, relationship, endpoint_bundle.as_ref()).await?;
+    let bundle = fetcher
+        .fetch(domain, relationship, endpoint_bundle.as_ref())
+        .await?;
     let hint = bundle.refresh_hint;
     let is_known = node.read(|state, _| state.bundle(domain) == Some(&bundle));
     if !is_known {
-        let committed = node.propose(vec![Command::PutFederatedBundle { bundle }]).await;
+        let committed = node
+            .propose(vec![Command::PutFederatedBundle { bundle }])
+            .await;
         let committed = committed.map_err(|error| FetchError::NotCommitted(error.to_string()))?;
-        committed.outcomes.into_iter().collect::<Result<(), _>>().map_err(FetchError::Rejected)?;
+        committed
+            .outcomes
+            .into_iter()
+            .collect::<Result<(), _>>()
+            .map_err(FetchError::Rejected)?;
     }
     Ok(hint)
 }

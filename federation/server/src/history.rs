@@ -62,18 +62,26 @@ impl History {
         self.links().add(cluster, measurements, now);
         self.rates().add(cluster, &measurements.traffic, now);
         self.demand().add(cluster, &measurements.traffic, now);
-        self.error_watches().values_mut().for_each(|watch| watch.record(cluster, &measurements.traffic, now));
+        self.error_watches()
+            .values_mut()
+            .for_each(|watch| watch.record(cluster, &measurements.traffic, now));
         self.failovers().add(cluster, measurements, now);
         self.recent_calls().add(cluster, measurements);
     }
 
     fn recent_calls(&self) -> MutexGuard<'_, RecentCalls> {
-        self.0.recent_calls.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0
+            .recent_calls
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The recorded problems.
     pub(crate) fn incidents(&self) -> MutexGuard<'_, Incidents> {
-        self.0.incidents.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0
+            .incidents
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The measured links.
@@ -93,17 +101,26 @@ impl History {
 
     /// The errors during drains.
     pub(crate) fn error_watches(&self) -> MutexGuard<'_, ErrorWatches> {
-        self.0.error_watches.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0
+            .error_watches
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// When traffic moved between clusters.
     pub(crate) fn failovers(&self) -> MutexGuard<'_, Failovers> {
-        self.0.failovers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0
+            .failovers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The recorded calls.
     pub(crate) fn traffic(&self) -> MutexGuard<'_, TrafficHistory> {
-        self.0.traffic.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0
+            .traffic
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Restores the history from `directory` and keeps it there, forever. Without a readable directory, it is lost with the

@@ -13,7 +13,8 @@ use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::files::read_bounded;
 use federation_kit::grpc::{
-    AUTHENTICATION_TIMEOUT, Authentication, ClientLimits, HandshakeMetrics, TlsConnection, TlsIncoming,
+    AUTHENTICATION_TIMEOUT, Authentication, ClientLimits, HandshakeMetrics, TlsConnection,
+    TlsIncoming,
 };
 use federation_trust::pem::{read_certificates, text_of_file};
 use federation_trust::{SharedIdentity, provider};
@@ -59,21 +60,27 @@ impl HttpsPort {
         identity: SharedIdentity,
         metrics: HandshakeMetrics,
     ) -> Result<Self, Failure> {
-        let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+        let builder =
+            ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
         let builder = builder.or_exit(Exit::Internal)?.with_no_client_auth();
         let mut tls = match &config.web {
             None => builder.with_cert_resolver(Arc::new(identity)),
             Some(web) => {
                 let read = |path| text_of_file(read_bounded(path, MAX_PEM)?).or_exit(Exit::Usage);
                 let chain = read_certificates(&read(&web.cert)?).or_exit(Exit::Usage)?;
-                let key = PrivateKeyDer::from_pem_slice(read(&web.key)?.as_bytes()).or_exit(Exit::Usage)?;
+                let key = PrivateKeyDer::from_pem_slice(read(&web.key)?.as_bytes())
+                    .or_exit(Exit::Usage)?;
                 builder.with_single_cert(chain, key).or_exit(Exit::Usage)?
             }
         };
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
         let limits = ClientLimits::unauthenticated(MAX_CONNECTIONS, AUTHENTICATION_TIMEOUT)
             .authenticated(MAX_CONNECTIONS);
-        Ok(Self(TlsIncoming::bind(config.listen, Arc::new(tls), metrics).await?.limit_clients(limits)))
+        Ok(Self(
+            TlsIncoming::bind(config.listen, Arc::new(tls), metrics)
+                .await?
+                .limit_clients(limits),
+        ))
     }
 
     /// The bound address.
@@ -85,7 +92,9 @@ impl HttpsPort {
     pub(crate) async fn serve(self, router: Router, drain: DrainWatcher) -> std::io::Result<()> {
         let stopped = async move { drain.signaled().await };
         let service = router.into_make_service_with_connect_info::<HttpsClient>();
-        axum::serve(self, service).with_graceful_shutdown(stopped).await
+        axum::serve(self, service)
+            .with_graceful_shutdown(stopped)
+            .await
     }
 }
 

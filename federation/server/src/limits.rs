@@ -97,19 +97,33 @@ pub struct LimitExceeded {
 impl LimitExceeded {
     fn of(quota: Quota, limit: usize, present: usize) -> Self {
         let non_zero = |non_zero| u64::try_from(non_zero).unwrap_or(u64::MAX);
-        Self { quota, limit: non_zero(limit), present: non_zero(present) }
+        Self {
+            quota,
+            limit: non_zero(limit),
+            present: non_zero(present),
+        }
     }
 }
 
 impl fmt::Display for LimitExceeded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { quota, limit, present } = self;
+        let Self {
+            quota,
+            limit,
+            present,
+        } = self;
         match quota {
             Quota::Exports => write!(f, "the cluster has {present} exports; the limit is {limit}"),
             Quota::Endpoints => {
-                write!(f, "the cluster's exports have {present} endpoints; the limit is {limit}")
+                write!(
+                    f,
+                    "the cluster's exports have {present} endpoints; the limit is {limit}"
+                )
             }
-            Quota::Bytes => write!(f, "the cluster's exports have {present} bytes; the limit is {limit}"),
+            Quota::Bytes => write!(
+                f,
+                "the cluster's exports have {present} bytes; the limit is {limit}"
+            ),
             Quota::Streams => {
                 write!(
                     f,

@@ -63,46 +63,89 @@ impl Metrics {
     pub fn register(registry: &mut Registry) -> (Self, PortMetrics) {
         let metrics = Self::default();
         let ours = registry.sub_registry_with_prefix("isthmus");
-        ours.register("refused", "Rejected requests and changes, by reason", metrics.refused.clone());
+        ours.register(
+            "refused",
+            "Rejected requests and changes, by reason",
+            metrics.refused.clone(),
+        );
         let fetched = "Fetches of the bundles of federated trust domains, by outcome";
-        ours.register("foreign_bundle_fetches", fetched, metrics.fetched_bundles.clone());
+        ours.register(
+            "foreign_bundle_fetches",
+            fetched,
+            metrics.fetched_bundles.clone(),
+        );
         ours.register("watchers", "Open watch streams", metrics.watchers.clone());
-        ours.register("publishers", "Open publish streams", metrics.publishers.clone());
+        ours.register(
+            "publishers",
+            "Open publish streams",
+            metrics.publishers.clone(),
+        );
         let sent = "Size of the messages sent to watchers, including gRPC headers";
         ours.register_with_unit("watch_sent", sent, Unit::Bytes, metrics.watch_sent.clone());
-        ours.register("commands", "Commands of agents and operators", metrics.commands.clone());
-        ours.register_with_unit("resident_memory", "Resident memory", Unit::Bytes, metrics.resident.clone());
+        ours.register(
+            "commands",
+            "Commands of agents and operators",
+            metrics.commands.clone(),
+        );
+        ours.register_with_unit(
+            "resident_memory",
+            "Resident memory",
+            Unit::Bytes,
+            metrics.resident.clone(),
+        );
         let pressure = metrics.memory_pressure.clone();
-        ours.register("memory_pressure", "1 while memory use exceeds the limit", pressure);
+        ours.register(
+            "memory_pressure",
+            "1 while memory use exceeds the limit",
+            pressure,
+        );
         let api = HandshakeMetrics::register(ours.sub_registry_with_prefix("api"));
         let raft = HandshakeMetrics::register(ours.sub_registry_with_prefix("raft"));
         let bundles = HandshakeMetrics::register(ours.sub_registry_with_prefix("bundle_endpoint"));
         let dashboard = HandshakeMetrics::register(ours.sub_registry_with_prefix("dashboard"));
-        (metrics, PortMetrics { api, raft, bundles, dashboard })
+        (
+            metrics,
+            PortMetrics {
+                api,
+                raft,
+                bundles,
+                dashboard,
+            },
+        )
     }
 
     /// Counts a refusal. `reason` must be from a fixed set.
     pub fn count_refusal(&self, reason: &'static str) {
         self.refused.get_or_create(&[("reason", reason)]).inc();
-        self.reasons.lock().unwrap_or_else(PoisonError::into_inner).insert(reason);
+        self.reasons
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(reason);
     }
 
     /// Counts a fetch of a bundle. `outcome` is `ok` or the reason of the error.
     pub fn count_fetch(&self, outcome: &'static str) {
-        self.fetched_bundles.get_or_create(&[("outcome", outcome)]).inc();
+        self.fetched_bundles
+            .get_or_create(&[("outcome", outcome)])
+            .inc();
     }
 
     /// Number of fetches with this outcome.
     #[must_use]
     pub fn fetch_count(&self, outcome: &'static str) -> u64 {
-        self.fetched_bundles.get_or_create(&[("outcome", outcome)]).get()
+        self.fetched_bundles
+            .get_or_create(&[("outcome", outcome)])
+            .get()
     }
 
     /// Number of refusals by reason.
     #[must_use]
     pub fn refusal_counts(&self) -> BTreeMap<&'static str, u64> {
         let reasons = self.reasons.lock().unwrap_or_else(PoisonError::into_inner);
-        reasons.iter().map(|reason| (*reason, self.refusal_count(reason))).collect()
+        reasons
+            .iter()
+            .map(|reason| (*reason, self.refusal_count(reason)))
+            .collect()
     }
 
     /// Number of refusals for `reason`.
@@ -124,12 +167,23 @@ impl Collector for NodeCollector {
         let (clusters, alive, expiring, exports) = self.0.read(|state, _| {
             let held = |cluster: &&Cluster| cluster.lease.is_held();
             let expires_soon = |cluster: &&Cluster| cluster.lease.expires_within(LATE_MILLIS, now);
-            let count = |filter: &dyn Fn(&&Cluster) -> bool| state.clusters().filter(filter).count();
-            (state.clusters().count(), count(&held), count(&expires_soon), state.exports().count())
+            let count =
+                |filter: &dyn Fn(&&Cluster) -> bool| state.clusters().filter(filter).count();
+            (
+                state.clusters().count(),
+                count(&held),
+                count(&expires_soon),
+                state.exports().count(),
+            )
         });
         let count = |value: usize| u64::try_from(value).unwrap_or(u64::MAX);
         let is_member = *self.0.join_state().borrow() == JoinState::Member;
-        let voters = || status.members.iter().filter(|member| member.role != MemberRole::Learner);
+        let voters = || {
+            status
+                .members
+                .iter()
+                .filter(|member| member.role != MemberRole::Learner)
+        };
         let is_voter = voters().any(|member| member.id == status.leadership.me);
         let metrics = [
             (
@@ -137,8 +191,16 @@ impl Collector for NodeCollector {
                 "1 if this server is a member, 0 if it waits to be added or has lost its data",
                 u64::from(is_member),
             ),
-            ("isthmus_raft_voters", "Voters known to this server", count(voters().count())),
-            ("isthmus_raft_votes", "1 if this server is a voter", u64::from(is_voter)),
+            (
+                "isthmus_raft_voters",
+                "Voters known to this server",
+                count(voters().count()),
+            ),
+            (
+                "isthmus_raft_votes",
+                "1 if this server is a voter",
+                u64::from(is_voter),
+            ),
             ("isthmus_raft_term", "Raft term", status.leadership.term),
             (
                 "isthmus_raft_is_leader",
@@ -150,22 +212,47 @@ impl Collector for NodeCollector {
                 "1 if this server knows a leader",
                 u64::from(status.leadership.leader.is_some()),
             ),
-            ("isthmus_raft_applied_revision", "Last applied revision", status.revision.0),
-            ("isthmus_raft_last_log_index", "Index of the last log entry", status.last_log_index),
-            ("isthmus_raft_snapshot_index", "Index of the last entry in the snapshot", status.snapshot_index),
+            (
+                "isthmus_raft_applied_revision",
+                "Last applied revision",
+                status.revision.0,
+            ),
+            (
+                "isthmus_raft_last_log_index",
+                "Index of the last log entry",
+                status.last_log_index,
+            ),
+            (
+                "isthmus_raft_snapshot_index",
+                "Index of the last entry in the snapshot",
+                status.snapshot_index,
+            ),
             ("isthmus_clusters", "Registered clusters", count(clusters)),
-            ("isthmus_clusters_alive", "Registered clusters with a valid lease", count(alive)),
-            ("isthmus_leases_ending", "Valid leases whose renewal is late", count(expiring)),
+            (
+                "isthmus_clusters_alive",
+                "Registered clusters with a valid lease",
+                count(alive),
+            ),
+            (
+                "isthmus_leases_ending",
+                "Valid leases whose renewal is late",
+                count(expiring),
+            ),
             ("isthmus_exports", "Exports in the catalog", count(exports)),
         ];
         for (name, help, value) in metrics {
             let metric = gauge(value);
             metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)?;
         }
-        let (name, help) = ("isthmus_raft_round_trip", "Round trip to another server that answers");
-        let mut family = encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
+        let (name, help) = (
+            "isthmus_raft_round_trip",
+            "Round trip to another server that answers",
+        );
+        let mut family =
+            encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
         for (peer, round_trip) in &status.round_trips {
-            ConstGauge::new(round_trip.as_secs_f64()).encode(family.encode_family(&[("peer", peer.0)])?)?;
+            ConstGauge::new(round_trip.as_secs_f64())
+                .encode(family.encode_family(&[("peer", peer.0)])?)?;
         }
         let disk_status = *self.0.disk_status().borrow();
         let disk_full = gauge(u64::from(disk_status.low));
@@ -173,10 +260,20 @@ impl Collector for NodeCollector {
             "isthmus_raft_disk_full",
             "1 if free disk space is below the minimum: the server rejects writes",
         );
-        disk_full.encode(encoder.encode_descriptor(name, help, None, disk_full.metric_type())?)?;
+        disk_full.encode(encoder.encode_descriptor(
+            name,
+            help,
+            None,
+            disk_full.metric_type(),
+        )?)?;
         let disk = gauge(status.disk_bytes);
         let (name, help) = ("isthmus_raft_disk", "Disk use of the log and the snapshot");
-        disk.encode(encoder.encode_descriptor(name, help, Some(&Unit::Bytes), disk.metric_type())?)
+        disk.encode(encoder.encode_descriptor(
+            name,
+            help,
+            Some(&Unit::Bytes),
+            disk.metric_type(),
+        )?)
     }
 }
 
@@ -187,10 +284,17 @@ pub struct WatchCollector(pub Node, pub Arc<WatchLags>);
 impl Collector for WatchCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
         let now = self.0.last_batch_at();
-        let lags = self.0.read(|state, changes| self.1.now(state, changes, now));
+        let lags = self
+            .0
+            .read(|state, changes| self.1.now(state, changes, now));
         let queue: fn(&Lag) -> f64 = |lag| lag.queue as f64;
         let metrics = [
-            ("isthmus_watch_queue", "Changes not yet processed for a cluster's watch stream", None, queue),
+            (
+                "isthmus_watch_queue",
+                "Changes not yet processed for a cluster's watch stream",
+                None,
+                queue,
+            ),
             (
                 "isthmus_watch_lag_revisions",
                 "Revisions that a cluster's watch stream lags behind",

@@ -47,7 +47,8 @@ impl RequestCounts {
 
     fn notify(&self, counts: &Counts) {
         let now = counts.all.last_change();
-        self.changes.send_if_modified(|last| std::mem::replace(last, now) != now);
+        self.changes
+            .send_if_modified(|last| std::mem::replace(last, now) != now);
     }
 
     /// What other clusters have counted since the change with the number `after`, which it replaces.
@@ -70,9 +71,16 @@ impl RequestCounts {
         let mut own = self.lock();
         let mut taken: Vec<wire::CountedRequests> = Vec::new();
         for _ in 0..MAX_COUNTERS {
-            let Some((cluster, counter)) = own.unshared.pop_first() else { break };
-            let Some(count) = own.all.of(&cluster, counter) else { continue };
-            match taken.last_mut().filter(|last| last.cluster == cluster.as_str()) {
+            let Some((cluster, counter)) = own.unshared.pop_first() else {
+                break;
+            };
+            let Some(count) = own.all.of(&cluster, counter) else {
+                continue;
+            };
+            match taken
+                .last_mut()
+                .filter(|last| last.cluster == cluster.as_str())
+            {
                 Some(last) => last.counts.push((&count).into()),
                 None => taken.push(wire::CountedRequests {
                     cluster: cluster.to_string(),
@@ -87,7 +95,9 @@ impl RequestCounts {
     pub(crate) fn learn(&self, counted: Vec<wire::CountedRequests>, now: UnixMillis) {
         let mut own = self.lock();
         for wire::CountedRequests { cluster, counts } in counted {
-            let (Ok(cluster), Ok(counts)) = (cluster.parse(), request_counts(counts)) else { continue };
+            let (Ok(cluster), Ok(counts)) = (cluster.parse(), request_counts(counts)) else {
+                continue;
+            };
             for count in counts {
                 own.all.record(&cluster, count, now);
             }

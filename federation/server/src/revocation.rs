@@ -26,7 +26,10 @@ impl RevokedIdentities {
     #[must_use]
     pub fn of(state: &State, clusterset: &TrustDomain) -> Self {
         let revoked = state.revoked().get(clusterset).cloned().unwrap_or_default();
-        Self { removed_clusters: state.removed_clusters().clone(), revoked }
+        Self {
+            removed_clusters: state.removed_clusters().clone(),
+            revoked,
+        }
     }
 
     /// Checks that `caller` is not revoked.
@@ -36,7 +39,9 @@ impl RevokedIdentities {
     pub fn check(&self, caller: &Caller) -> Result<(), &'static str> {
         let peer = &caller.peer;
         let revoked = self.revoked.contains(&Revoked::Identity(peer.id.clone()))
-            || self.revoked.contains(&Revoked::Certificate(peer.serial.clone()));
+            || self
+                .revoked
+                .contains(&Revoked::Certificate(peer.serial.clone()));
         let cluster_removed = match &caller.role {
             Role::Agent(cluster) => self
                 .removed_clusters
@@ -58,7 +63,11 @@ fn predates_rejoin(removed: &RemovedCluster, issued: UnixMillis) -> bool {
 }
 
 /// Copies the revocations from the catalog whenever they change, forever.
-pub async fn follow(node: Node, clusterset: TrustDomain, revoked: Arc<watch::Sender<RevokedIdentities>>) {
+pub async fn follow(
+    node: Node,
+    clusterset: TrustDomain,
+    revoked: Arc<watch::Sender<RevokedIdentities>>,
+) {
     let mut changes = node.last_change();
     loop {
         let now = node.read(|state, _| RevokedIdentities::of(state, &clusterset));

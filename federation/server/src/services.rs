@@ -151,7 +151,14 @@ impl Context {
 
     /// Server addresses for agents: as configured, else the API addresses of the members.
     fn agent_addresses(&self) -> Result<Vec<String>, Status> {
-        let members = || self.node.status().members.into_iter().map(|member| member.member.api).collect();
+        let members = || {
+            self.node
+                .status()
+                .members
+                .into_iter()
+                .map(|member| member.member.api)
+                .collect()
+        };
         let servers: Vec<String> = self.advertised.clone().unwrap_or_else(members);
         if servers.is_empty() {
             return Err(self.refuse(
@@ -165,11 +172,12 @@ impl Context {
 
     /// Checks that all servers know the commands of `set`.
     async fn check_all_upgraded(&self, set: u32) -> Result<(), Status> {
-        if self.node.read(|state, _| state.command_set() >= set) || self.node.all_know_commands(set).await {
+        if self.node.read(|state, _| state.command_set() >= set)
+            || self.node.all_know_commands(set).await
+        {
             return Ok(());
         }
-        let message =
-            "not all servers run this release yet, or one does not answer; upgrade or start it, and retry";
+        let message = "not all servers run this release yet, or one does not answer; upgrade or start it, and retry";
         Err(self.refuse(Code::FailedPrecondition, "not_upgraded", message))
     }
 
@@ -181,9 +189,15 @@ impl Context {
     /// Commits commands in one batch. Fails with the first rejection.
     async fn commit_all(&self, commands: Vec<Command>) -> Result<Revision, Status> {
         self.metrics.commands.inc_by(commands.len() as u64);
-        let committed = self.node.propose(commands).await.map_err(|error| self.refuse_uncommitted(&error))?;
+        let committed = self
+            .node
+            .propose(commands)
+            .await
+            .map_err(|error| self.refuse_uncommitted(&error))?;
         // So that the caller's next request to this server sees the change.
-        self.node.wait_applied(committed.revision, CATCH_UP_TIMEOUT).await;
+        self.node
+            .wait_applied(committed.revision, CATCH_UP_TIMEOUT)
+            .await;
         match committed.outcomes.into_iter().find_map(Result::err) {
             None => Ok(committed.revision),
             Some(rejection) => Err(self.refuse_rejected(&rejection)),
@@ -191,19 +205,36 @@ impl Context {
     }
 
     /// Counts a refusal and returns its status.
-    pub(crate) fn refuse(&self, code: Code, reason: &'static str, message: impl Into<String>) -> Status {
+    pub(crate) fn refuse(
+        &self,
+        code: Code,
+        reason: &'static str,
+        message: impl Into<String>,
+    ) -> Status {
         self.metrics.count_refusal(reason);
         status_with_reason(code, reason, message)
     }
 
     /// Refuses a malformed request.
-    fn refuse_invalid(&self, reason: &'static str, error: &(dyn std::error::Error + 'static)) -> Status {
-        self.refuse(Code::InvalidArgument, reason, federation_kit::exit::chain(error).to_string())
+    fn refuse_invalid(
+        &self,
+        reason: &'static str,
+        error: &(dyn std::error::Error + 'static),
+    ) -> Status {
+        self.refuse(
+            Code::InvalidArgument,
+            reason,
+            federation_kit::exit::chain(error).to_string(),
+        )
     }
 
     /// Refuses a request that exceeds a limit.
     fn refuse_over_limit(&self, exceeded: LimitExceeded) -> Status {
-        self.refuse(Code::ResourceExhausted, exceeded.quota.reason(), exceeded.to_string())
+        self.refuse(
+            Code::ResourceExhausted,
+            exceeded.quota.reason(),
+            exceeded.to_string(),
+        )
     }
 
     /// Refuses a request whose command the catalog rejected.
@@ -221,7 +252,9 @@ impl Context {
     /// Refuses a request whose command could not be committed.
     fn refuse_uncommitted(&self, error: &ProposeError) -> Status {
         let (code, reason) = match error {
-            ProposeError::NoLeader { .. } | ProposeError::NotLeader => (Code::Unavailable, "no_leader"),
+            ProposeError::NoLeader { .. } | ProposeError::NotLeader => {
+                (Code::Unavailable, "no_leader")
+            }
             ProposeError::DiskFull => (Code::Unavailable, "disk_full"),
             ProposeError::Busy => (Code::ResourceExhausted, "busy"),
             ProposeError::TooLarge { .. } => (Code::InvalidArgument, "too_large"),
@@ -258,7 +291,9 @@ impl Federation for FederationService {
         let peer = request.extensions().get::<TlsPeer>();
         let _joining = peer.map(|peer| peer.authentication.begin());
         let source = peer.map(|peer| peer.address.into());
-        join::join(&self.0, source, request.into_inner()).await.map(Response::new)
+        join::join(&self.0, source, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn renew(
@@ -275,8 +310,13 @@ impl Federation for FederationService {
         &self,
         request: Request<Streaming<wire::PublishRequest>>,
     ) -> Result<Response<Self::PublishStream>, Status> {
-        let AgentStream { cluster, caller, slot } =
-            self.0.open_agent_stream(request.extensions(), StreamKind::Publish)?;
+        let AgentStream {
+            cluster,
+            caller,
+            slot,
+        } = self
+            .0
+            .open_agent_stream(request.extensions(), StreamKind::Publish)?;
         let responses = publish::publish(Arc::clone(&self.0), cluster, slot, request.into_inner());
         Ok(Response::new(self.0.until_revoked(caller, responses)))
     }
@@ -287,8 +327,13 @@ impl Federation for FederationService {
         &self,
         request: Request<wire::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let AgentStream { cluster, caller, slot } =
-            self.0.open_agent_stream(request.extensions(), StreamKind::Watch)?;
+        let AgentStream {
+            cluster,
+            caller,
+            slot,
+        } = self
+            .0
+            .open_agent_stream(request.extensions(), StreamKind::Watch)?;
         let responses = watch::watch(Arc::clone(&self.0), cluster, slot, request.get_ref());
         Ok(Response::new(self.0.until_revoked(caller, responses)))
     }
@@ -299,8 +344,13 @@ impl Federation for FederationService {
         &self,
         request: Request<Streaming<wire::ReportRequest>>,
     ) -> Result<Response<Self::ReportStream>, Status> {
-        let AgentStream { cluster, caller, slot } =
-            self.0.open_agent_stream(request.extensions(), StreamKind::Report)?;
+        let AgentStream {
+            cluster,
+            caller,
+            slot,
+        } = self
+            .0
+            .open_agent_stream(request.extensions(), StreamKind::Report)?;
         let responses = report::report(Arc::clone(&self.0), cluster, slot, request.into_inner());
         Ok(Response::new(self.0.until_revoked(caller, responses)))
     }
@@ -310,7 +360,9 @@ impl Federation for FederationService {
         request: Request<wire::MeasureRequest>,
     ) -> Result<Response<wire::MeasureResponse>, Status> {
         let (cluster, _) = authz::require_agent(&self.0, request.extensions())?;
-        measure::measure(&self.0, &cluster, request.into_inner()).await.map(Response::new)
+        measure::measure(&self.0, &cluster, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     type CountStream = ResponseStream<wire::CountResponse>;
@@ -319,8 +371,13 @@ impl Federation for FederationService {
         &self,
         request: Request<Streaming<wire::CountRequest>>,
     ) -> Result<Response<Self::CountStream>, Status> {
-        let AgentStream { cluster, caller, slot } =
-            self.0.open_agent_stream(request.extensions(), StreamKind::Count)?;
+        let AgentStream {
+            cluster,
+            caller,
+            slot,
+        } = self
+            .0
+            .open_agent_stream(request.extensions(), StreamKind::Count)?;
         let responses = count::count(Arc::clone(&self.0), cluster, slot, request.into_inner());
         Ok(Response::new(self.0.until_revoked(caller, responses)))
     }

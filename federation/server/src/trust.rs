@@ -13,7 +13,8 @@ use federation_trust::lifetime::system_time;
 use federation_trust::pem::text_of_file;
 use federation_trust::shared_ca::clusters_with_same_ca_key;
 use federation_trust::{
-    BundleSet, DomainCa, Identity, Lifetime, PrivateKey, SharedBundles, SharedIdentity, TrustError, infra,
+    BundleSet, DomainCa, Identity, Lifetime, PrivateKey, SharedBundles, SharedIdentity, TrustError,
+    infra,
 };
 use zeroize::Zeroizing;
 
@@ -54,9 +55,13 @@ impl Trust {
             return Self::new(config.id, ca, Vec::new()).or_exit(Exit::Usage);
         };
         let invalid = |error: &(dyn std::error::Error + 'static)| {
-            Failure::new(Exit::Usage, format!("ca.trusted: {}: {}", path.display(), chain(error)))
+            Failure::new(
+                Exit::Usage,
+                format!("ca.trusted: {}: {}", path.display(), chain(error)),
+            )
         };
-        let trusted = bundle_from_pem(&config.clusterset, &read(path)?).map_err(|error| invalid(&error))?;
+        let trusted =
+            bundle_from_pem(&config.clusterset, &read(path)?).map_err(|error| invalid(&error))?;
         if let Some((_, error)) = BundleSet::from_bundles([&trusted]).1.first() {
             return Err(invalid(error));
         }
@@ -64,7 +69,11 @@ impl Trust {
     }
 
     /// Issues the server certificate with `ca`. Certificates of the CAs in `trusted` are accepted as well.
-    pub fn new(server: ServerId, ca: DomainCa, mut trusted: Vec<CaCertificate>) -> Result<Self, TrustError> {
+    pub fn new(
+        server: ServerId,
+        ca: DomainCa,
+        mut trusted: Vec<CaCertificate>,
+    ) -> Result<Self, TrustError> {
         trusted.retain(|other| *other != ca.ca_certificate());
         trusted.insert(0, ca.ca_certificate());
         let bundle = Bundle::new(ca.domain().clone(), trusted, 1, REFRESH_HINT);
@@ -72,8 +81,13 @@ impl Trust {
         for (domain, error) in unusable {
             tracing::error!(%domain, error = %chain(&error), "the certificate of the clusterset CA is not usable");
         }
-        let trust =
-            Self { server, ca, bundle, identity: SharedIdentity::empty(), bundles: SharedBundles::new(set) };
+        let trust = Self {
+            server,
+            ca,
+            bundle,
+            identity: SharedIdentity::empty(),
+            bundles: SharedBundles::new(set),
+        };
         trust.renew_server_certificate()?;
         Ok(trust)
     }
@@ -120,30 +134,47 @@ impl Trust {
     ) -> Result<Vec<Vec<u8>>, TrustError> {
         let id = infra::agent_id(self.clusterset(), cluster);
         // Certificates have a resolution of one second, and the clusterset's clock may be ahead of this one.
-        let earliest = removed_at.map(|at| SystemTime::UNIX_EPOCH + Duration::from_millis(at.plus(1_000).0));
-        let now = earliest.unwrap_or(SystemTime::UNIX_EPOCH).max(SystemTime::now());
+        let earliest =
+            removed_at.map(|at| SystemTime::UNIX_EPOCH + Duration::from_millis(at.plus(1_000).0));
+        let now = earliest
+            .unwrap_or(SystemTime::UNIX_EPOCH)
+            .max(SystemTime::now());
         let mut lifetime = Lifetime::starting_at(now, CERTIFICATE_LIFETIME);
         if let Some(at) = removed_at {
             let earliest = i64::try_from(at.plus(1_000).0 / 1_000).unwrap_or(i64::MAX);
-            lifetime.not_before = lifetime.not_before.max(earliest.saturating_sub_unsigned(MIN_BACK_DATING));
+            lifetime.not_before = lifetime
+                .not_before
+                .max(earliest.saturating_sub_unsigned(MIN_BACK_DATING));
         }
         let chain = self.ca.issue(csr, &id, lifetime)?;
-        Ok(chain.into_iter().map(|certificate| certificate.to_vec()).collect())
+        Ok(chain
+            .into_iter()
+            .map(|certificate| certificate.to_vec())
+            .collect())
     }
 
     /// When the certificate of an agent was issued, as its dates show.
     pub fn issued_at(lifetime: Lifetime) -> UnixMillis {
         let by_start = lifetime.not_before.saturating_add_unsigned(MIN_BACK_DATING);
-        let by_end = lifetime.not_after.saturating_sub_unsigned(CERTIFICATE_LIFETIME.as_secs());
-        UnixMillis(u64::try_from(by_start.max(by_end)).unwrap_or(0).saturating_mul(1_000))
+        let by_end = lifetime
+            .not_after
+            .saturating_sub_unsigned(CERTIFICATE_LIFETIME.as_secs());
+        UnixMillis(
+            u64::try_from(by_start.max(by_end))
+                .unwrap_or(0)
+                .saturating_mul(1_000),
+        )
     }
 
     fn renew_server_certificate(&self) -> Result<(), TrustError> {
         let key = PrivateKey::generate()?;
         let csr = verify_csr(&key.csr()?.0).map_err(TrustError::Csr)?;
         let id = infra::server_id(self.clusterset(), self.server);
-        let chain =
-            self.ca.issue(&csr, &id, Lifetime::starting_at(SystemTime::now(), CERTIFICATE_LIFETIME))?;
+        let chain = self.ca.issue(
+            &csr,
+            &id,
+            Lifetime::starting_at(SystemTime::now(), CERTIFICATE_LIFETIME),
+        )?;
         self.identity.set(Identity::new(chain, &key)?);
         Ok(())
     }
@@ -152,7 +183,9 @@ impl Trust {
     pub async fn keep_renewed(&self) {
         loop {
             let due = self.identity.get().map(|identity| identity.renew_at());
-            let wait = due.and_then(|due| due.duration_since(SystemTime::now()).ok()).unwrap_or_default();
+            let wait = due
+                .and_then(|due| due.duration_since(SystemTime::now()).ok())
+                .unwrap_or_default();
             tokio::time::sleep(wait.min(CLOCK_CHECK_INTERVAL)).await;
             if due.is_some_and(|due| due > SystemTime::now()) {
                 continue;
@@ -170,14 +203,21 @@ impl Trust {
 
 impl fmt::Debug for Trust {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Trust").field("server", &self.server).field("clusterset", self.clusterset()).finish()
+        f.debug_struct("Trust")
+            .field("server", &self.server)
+            .field("clusterset", self.clusterset())
+            .finish()
     }
 }
 
 /// The groups of clusters that use the same CA key.
 pub(crate) fn clusters_with_shared_ca(state: &State) -> Vec<Vec<String>> {
-    let bundles =
-        state.clusters().filter_map(|cluster| Some((&cluster.id, state.bundle(&cluster.trust_domain)?)));
+    let bundles = state
+        .clusters()
+        .filter_map(|cluster| Some((&cluster.id, state.bundle(&cluster.trust_domain)?)));
     let groups = clusters_with_same_ca_key(bundles);
-    groups.iter().map(|clusters| clusters.iter().map(ToString::to_string).collect()).collect()
+    groups
+        .iter()
+        .map(|clusters| clusters.iter().map(ToString::to_string).collect())
+        .collect()
 }

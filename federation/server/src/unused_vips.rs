@@ -22,11 +22,15 @@ pub(crate) async fn release(node: Node, keep: Duration) {
         let mut due = node.read(|state, _| state.early_vip_release(now, keep_ms));
         if due.is_none() && last_regular.elapsed() >= interval {
             last_regular = Instant::now();
-            due = node.read(|state, _| state.has_unused_vips()).then_some(keep_ms);
+            due = node
+                .read(|state, _| state.has_unused_vips())
+                .then_some(keep_ms);
         }
         if let Some(keep_ms) = due
             && node.all_know_commands(1).await
-            && let Err(error) = node.propose(vec![Command::ReleaseUnusedVips { keep_ms }]).await
+            && let Err(error) = node
+                .propose(vec![Command::ReleaseUnusedVips { keep_ms }])
+                .await
         {
             tracing::warn!(%error, "unused VIPs could not be released; trying again later");
         }

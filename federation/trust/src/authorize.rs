@@ -43,7 +43,10 @@ pub struct DenyAll;
 
 impl Authorize for DenyAll {
     fn authorize(&self, id: &SpiffeId) -> Result<(), NotAuthorized> {
-        Err(NotAuthorized { id: id.clone(), reason: "this endpoint accepts no clients" })
+        Err(NotAuthorized {
+            id: id.clone(),
+            reason: "this endpoint accepts no clients",
+        })
     }
 }
 
@@ -56,7 +59,10 @@ impl Authorize for AllowOnly {
         if id == &self.0 {
             Ok(())
         } else {
-            Err(NotAuthorized { id: id.clone(), reason: "a different identity is required" })
+            Err(NotAuthorized {
+                id: id.clone(),
+                reason: "a different identity is required",
+            })
         }
     }
 }
@@ -72,7 +78,10 @@ impl Authorize for FederationServers {
     fn authorize(&self, id: &SpiffeId) -> Result<(), NotAuthorized> {
         match role(id, self.clusterset.as_ref()) {
             Role::Server(_) => Ok(()),
-            _ => Err(NotAuthorized { id: id.clone(), reason: "not a federation server" }),
+            _ => Err(NotAuthorized {
+                id: id.clone(),
+                reason: "not a federation server",
+            }),
         }
     }
 }

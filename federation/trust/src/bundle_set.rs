@@ -41,7 +41,10 @@ pub enum BundleError {
 
 /// Creates a bundle from the certificates of a PEM text. [`BundleSet::from_bundles`] checks them.
 pub fn bundle_from_pem(domain: &TrustDomain, pem: &str) -> Result<Bundle, TrustError> {
-    let authorities = read_certificates(pem)?.iter().map(|der| CaCertificate(der.to_vec())).collect();
+    let authorities = read_certificates(pem)?
+        .iter()
+        .map(|der| CaCertificate(der.to_vec()))
+        .collect();
     Ok(Bundle::new(domain.clone(), authorities, 0, 0))
 }
 
@@ -50,7 +53,9 @@ pub fn bundle_from_pem(domain: &TrustDomain, pem: &str) -> Result<Bundle, TrustE
 pub fn domain_in_pem(pem: &str) -> Result<Option<TrustDomain>, TrustError> {
     let mut found: Option<TrustDomain> = None;
     for der in read_certificates(pem)? {
-        let Ok(certificate) = parse_certificate(&der) else { continue };
+        let Ok(certificate) = parse_certificate(&der) else {
+            continue;
+        };
         for uri in uri_names(&certificate).unwrap_or_default() {
             match (&found, trust_domain_of(uri)) {
                 (_, None) => {}
@@ -65,8 +70,11 @@ pub fn domain_in_pem(pem: &str) -> Result<Option<TrustDomain>, TrustError> {
 
 /// Writes the certificates of a bundle as PEM.
 pub fn bundle_to_pem(bundle: &Bundle) -> String {
-    let authorities: Vec<_> =
-        bundle.authorities.iter().map(|a| CertificateDer::from(a.0.as_slice())).collect();
+    let authorities: Vec<_> = bundle
+        .authorities
+        .iter()
+        .map(|a| CertificateDer::from(a.0.as_slice()))
+        .collect();
     write_certificates(&authorities)
 }
 
@@ -81,13 +89,20 @@ pub struct Anchor {
 }
 
 impl Anchor {
-    pub(crate) fn parse(domain: &TrustDomain, der: &CertificateDer<'_>) -> Result<Self, BundleError> {
+    pub(crate) fn parse(
+        domain: &TrustDomain,
+        der: &CertificateDer<'_>,
+    ) -> Result<Self, BundleError> {
         if der.len() > MAX_CA_CERTIFICATE_BYTES {
             return Err(BundleError::TooLong(der.len()));
         }
         let certificate = parse_certificate(der).map_err(|_| BundleError::Malformed)?;
-        let constraints = certificate.basic_constraints().map_err(|_| BundleError::Malformed)?;
-        let usage = certificate.key_usage().map_err(|_| BundleError::Malformed)?;
+        let constraints = certificate
+            .basic_constraints()
+            .map_err(|_| BundleError::Malformed)?;
+        let usage = certificate
+            .key_usage()
+            .map_err(|_| BundleError::Malformed)?;
         let Some(constraints) = constraints.filter(|c| c.value.ca) else {
             return Err(BundleError::NotCa);
         };
@@ -95,10 +110,15 @@ impl Anchor {
             return Err(BundleError::NotCa);
         }
         let uris = uri_names(&certificate).map_err(|_| BundleError::Malformed)?;
-        if uris.iter().any(|uri| trust_domain_of(uri).as_ref() != Some(domain)) {
+        if uris
+            .iter()
+            .any(|uri| trust_domain_of(uri).as_ref() != Some(domain))
+        {
             return Err(BundleError::OtherDomain);
         }
-        let trust = webpki::anchor_from_trusted_cert(der).map_err(|_| BundleError::Malformed)?.to_owned();
+        let trust = webpki::anchor_from_trusted_cert(der)
+            .map_err(|_| BundleError::Malformed)?
+            .to_owned();
         Ok(Self {
             id: ca_id(&trust),
             trust,
@@ -139,8 +159,9 @@ impl fmt::Debug for Anchor {
 
 /// The id of a CA: a hash of its name and key, which renewed and re-signed certificates of it share.
 pub(crate) fn ca_id(trust: &TrustAnchor<'_>) -> CaId {
-    let name_and_key =
-        Sha256::new().chain_update(&trust.subject).chain_update(&trust.subject_public_key_info);
+    let name_and_key = Sha256::new()
+        .chain_update(&trust.subject)
+        .chain_update(&trust.subject_public_key_info);
     CaId(name_and_key.finalize().into())
 }
 
@@ -169,7 +190,11 @@ impl Domain {
 impl BundleSet {
     /// The ids of the CAs of a trust domain, in the order of its bundle.
     pub fn ca_ids(&self, domain: &TrustDomain) -> Vec<CaId> {
-        self.get(domain).unwrap_or_default().iter().map(Anchor::id).collect()
+        self.get(domain)
+            .unwrap_or_default()
+            .iter()
+            .map(Anchor::id)
+            .collect()
     }
 
     /// Creates the set from the valid CA certificates of all bundles, and returns the problems with the others. If a
@@ -198,7 +223,14 @@ impl BundleSet {
                 }
             }
             let (retired, revoked) = (bundle.retired.clone(), bundle.revoked.clone());
-            set.domains.insert(domain.clone(), Domain { anchors: anchors.into(), retired, revoked });
+            set.domains.insert(
+                domain.clone(),
+                Domain {
+                    anchors: anchors.into(),
+                    retired,
+                    revoked,
+                },
+            );
         }
         (set, problems)
     }
@@ -210,7 +242,10 @@ impl BundleSet {
 
     /// Whether an operator has revoked the identity or the certificate of the peer.
     pub fn revokes(&self, peer: &VerifiedPeer) -> bool {
-        let revoked = self.domains.get(peer.id.trust_domain()).map(|known| &known.revoked);
+        let revoked = self
+            .domains
+            .get(peer.id.trust_domain())
+            .map(|known| &known.revoked);
         revoked.is_some_and(|revoked| {
             // Usually there are no revocations, and nothing must be cloned.
             !revoked.is_empty()
@@ -230,8 +265,11 @@ impl BundleSet {
     /// connections, whose peers are unknown.
     pub fn withdraws_trust_of(&self, before: &Self) -> bool {
         before.domains.iter().any(|(domain, then)| {
-            let Some(now) = self.domains.get(domain) else { return !then.anchors.is_empty() };
-            !now.revoked.is_subset(&then.revoked) || then.anchors.iter().any(|a| !now.still_trusts(a.id))
+            let Some(now) = self.domains.get(domain) else {
+                return !then.anchors.is_empty();
+            };
+            !now.revoked.is_subset(&then.revoked)
+                || then.anchors.iter().any(|a| !now.still_trusts(a.id))
         })
     }
 

@@ -58,7 +58,10 @@ pub fn verify_csr(der: &[u8]) -> Result<VerifiedCsr, CsrError> {
     if kind != &rcgen::PKCS_ECDSA_P256_SHA256 && kind != &rcgen::PKCS_ECDSA_P384_SHA384 {
         return Err(CsrError::KeyKind);
     }
-    Ok(VerifiedCsr { spki, hash: KeyHash(Sha256::digest(raw).into()) })
+    Ok(VerifiedCsr {
+        spki,
+        hash: KeyHash(Sha256::digest(raw).into()),
+    })
 }
 
 /// Like [`verify_csr`], for a PEM text.
@@ -101,18 +104,29 @@ mod tests {
         // The signature is at the end of the request.
         let last = der.len() - 1;
         der[last] ^= 1;
-        assert!(matches!(verify_csr(&der), Err(CsrError::Unproven(_) | CsrError::Malformed)));
+        assert!(matches!(
+            verify_csr(&der),
+            Err(CsrError::Unproven(_) | CsrError::Malformed)
+        ));
     }
 
     #[test]
     fn size_trailing_data_and_key_type_are_checked() {
-        assert!(matches!(verify_csr(&vec![0x30; MAX_CSR_BYTES + 1]), Err(CsrError::TooLong(_))));
+        assert!(matches!(
+            verify_csr(&vec![0x30; MAX_CSR_BYTES + 1]),
+            Err(CsrError::TooLong(_))
+        ));
         let mut der = PrivateKey::generate().unwrap().csr().unwrap().0;
         der.push(0);
         assert!(matches!(verify_csr(&der), Err(CsrError::Malformed)));
         let ed25519 = rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
-        let request = rcgen::CertificateParams::default().serialize_request(&ed25519).unwrap();
-        assert!(matches!(verify_csr(request.der()), Err(CsrError::KeyKind | CsrError::Unproven(_))));
+        let request = rcgen::CertificateParams::default()
+            .serialize_request(&ed25519)
+            .unwrap();
+        assert!(matches!(
+            verify_csr(request.der()),
+            Err(CsrError::KeyKind | CsrError::Unproven(_))
+        ));
     }
 
     proptest! {

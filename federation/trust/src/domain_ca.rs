@@ -9,8 +9,8 @@ use federation_model::bundle::CaCertificate;
 use federation_model::token::KeyHash;
 use federation_model::{Bundle, CaId, SpiffeId, TrustDomain};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyUsagePurpose, SanType, SerialNumber,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyUsagePurpose, SanType, SerialNumber,
 };
 use rustls_pki_types::{CertificateDer, UnixTime};
 use sha2::{Digest, Sha256};
@@ -43,8 +43,16 @@ impl DomainCa {
         let key = PrivateKey::generate()?;
         let mut params = ca_params("Isthmus CA", key.public_hash(), lifetime, 0)?;
         params.subject_alt_names = vec![uri(format!("spiffe://{domain}"))?];
-        let certificate = params.self_signed(&*key.pair()).map_err(TrustError::Issue)?.der().clone();
-        Self::from_parts(domain, CaChain::new(certificate, Vec::new()).map_err(TrustError::Ca)?, key)
+        let certificate = params
+            .self_signed(&*key.pair())
+            .map_err(TrustError::Issue)?
+            .der()
+            .clone();
+        Self::from_parts(
+            domain,
+            CaChain::new(certificate, Vec::new()).map_err(TrustError::Ca)?,
+            key,
+        )
     }
 
     /// Loads a CA of `domain` from PEM. The first certificate is the CA's. Its issuers may follow, for peers that trust
@@ -79,7 +87,9 @@ impl DomainCa {
         let bundle = Bundle::new(self.domain.clone(), vec![self.ca_certificate()], 0, 0);
         let moment = Duration::from_secs(self.lifetime.not_before.try_into().unwrap_or(0));
         let (bundles, _) = BundleSet::from_bundles([&bundle]);
-        verify_peer(&chain, &bundles, UnixTime::since_unix_epoch(moment)).map(drop).map_err(TrustError::Svid)
+        verify_peer(&chain, &bundles, UnixTime::since_unix_epoch(moment))
+            .map(drop)
+            .map_err(TrustError::Svid)
     }
 
     pub(crate) fn from_parts(
@@ -88,11 +98,20 @@ impl DomainCa {
         key: PrivateKey,
     ) -> Result<Self, TrustError> {
         chain.check_trust_domain(domain).map_err(TrustError::Ca)?;
-        let anchor = Anchor::parse(domain, chain.ca())
-            .map_err(|source| TrustError::CaCertificate { domain: domain.clone(), source })?;
+        let anchor =
+            Anchor::parse(domain, chain.ca()).map_err(|source| TrustError::CaCertificate {
+                domain: domain.clone(),
+                source,
+            })?;
         key.matches_certificate(chain.ca())?;
         let (id, lifetime) = (anchor.id(), anchor.lifetime());
-        Ok(Self { domain: domain.clone(), id, lifetime, chain, key })
+        Ok(Self {
+            domain: domain.clone(),
+            id,
+            lifetime,
+            chain,
+            key,
+        })
     }
 
     /// The trust domain of this CA.
@@ -178,8 +197,13 @@ impl DomainCa {
                 asked: id.trust_domain().clone(),
             });
         }
-        let expired = || TrustError::CaExpired { domain: self.domain.clone() };
-        let (not_before, not_after) = lifetime.within(self.lifetime).ok_or_else(expired)?.dates()?;
+        let expired = || TrustError::CaExpired {
+            domain: self.domain.clone(),
+        };
+        let (not_before, not_after) = lifetime
+            .within(self.lifetime)
+            .ok_or_else(expired)?
+            .dates()?;
         let mut params = CertificateParams::default();
         params.not_before = not_before;
         params.not_after = not_after;
@@ -187,19 +211,28 @@ impl DomainCa {
         // With an empty subject, the SPIFFE id is the only name, and the SAN is critical (RFC 5280 section 4.2.1.6).
         params.distinguished_name = DistinguishedName::new();
         if let Some(description) = description {
-            params.distinguished_name.push(DnType::from_oid(&crate::svid::DESCRIPTION), description);
+            params
+                .distinguished_name
+                .push(DnType::from_oid(&crate::svid::DESCRIPTION), description);
         }
         params.subject_alt_names = vec![uri(id.to_string())?];
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
         params.use_authority_key_identifier_extension = true;
         let pair = self.key.pair();
-        let issuer = Issuer::from_ca_cert_der(self.certificate(), &*pair).map_err(TrustError::Issue)?;
-        let leaf = params.signed_by(csr.public_key(), &issuer).map_err(TrustError::Issue)?;
+        let issuer =
+            Issuer::from_ca_cert_der(self.certificate(), &*pair).map_err(TrustError::Issue)?;
+        let leaf = params
+            .signed_by(csr.public_key(), &issuer)
+            .map_err(TrustError::Issue)?;
         let leaf = issued_by(self.certificate(), &pair, leaf.der())?;
-        Ok(std::iter::once(leaf).chain(self.chain.presented().cloned()).collect())
+        Ok(std::iter::once(leaf)
+            .chain(self.chain.presented().cloned())
+            .collect())
     }
 }
 
@@ -216,8 +249,11 @@ pub(crate) fn ca_params(
     params.not_after = not_after;
     params.serial_number = Some(random_serial());
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(below));
-    params.key_usages =
-        vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
+    params.key_usages = vec![
+        KeyUsagePurpose::KeyCertSign,
+        KeyUsagePurpose::CrlSign,
+        KeyUsagePurpose::DigitalSignature,
+    ];
     // The key hash distinguishes the CAs of one domain. The domain itself may not fit into a common name (64 bytes).
     let mut subject = DistinguishedName::new();
     let suffix: String = hex::encode(key.0).chars().take(16).collect();

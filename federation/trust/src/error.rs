@@ -59,7 +59,9 @@ pub enum TrustError {
     #[error("private key is encrypted; decrypt it first: openssl pkey -in KEY -out PLAIN")]
     Encrypted,
     /// The name of the CA could not be written into another certificate.
-    #[error("the subject name of the CA cannot be used in other certificates; issue a new CA certificate")]
+    #[error(
+        "the subject name of the CA cannot be used in other certificates; issue a new CA certificate"
+    )]
     Name,
     /// The root is not valid at any time of the requested lifetime.
     #[error("the root CA has expired or is not yet valid; create a new one")]

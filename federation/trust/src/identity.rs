@@ -40,12 +40,21 @@ impl Identity {
         let leaf = chain.first().ok_or(TrustError::NoCertificate)?;
         let Svid { id, lifetime, .. } = Svid::parse(leaf).map_err(TrustError::Svid)?;
         let certified = Arc::new(certified_key(chain.clone(), key)?);
-        Ok(Self { chain, key: key.clone(), id, lifetime, certified })
+        Ok(Self {
+            chain,
+            key: key.clone(),
+            id,
+            lifetime,
+            certified,
+        })
     }
 
     /// Reads the chain and the key from PEM texts.
     pub fn from_pem(cert_chain_pem: &str, key_pem: &str) -> Result<Self, TrustError> {
-        Self::new(pem::read_certificates(cert_chain_pem)?, &PrivateKey::from_pem(key_pem)?)
+        Self::new(
+            pem::read_certificates(cert_chain_pem)?,
+            &PrivateKey::from_pem(key_pem)?,
+        )
     }
 
     /// The chain and the key as PEM texts. The key is zeroed when dropped.
@@ -82,9 +91,16 @@ impl Identity {
     ///
     /// The time of [`BACK_DATING`] does not count. Otherwise a short-lived certificate would be due as soon as it is issued.
     pub fn renew_at(&self) -> SystemTime {
-        let Lifetime { not_before, not_after } = self.lifetime;
+        let Lifetime {
+            not_before,
+            not_after,
+        } = self.lifetime;
         let issued = not_before.saturating_add_unsigned(BACK_DATING.as_secs());
-        let start = if issued < not_after { issued } else { not_before };
+        let start = if issued < not_after {
+            issued
+        } else {
+            not_before
+        };
         system_time(start.midpoint(not_after))
     }
 

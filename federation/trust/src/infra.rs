@@ -37,10 +37,12 @@ pub fn role(id: &SpiffeId, clusterset: Option<&TrustDomain>) -> Role {
         ["isthmus", "agent", cluster] if inside => cluster.parse().ok().map(Role::Agent),
         ["isthmus", "admin", name] if inside => Some(Role::Admin((*name).to_owned())),
         ["isthmus", "gateway"] if outside => Some(Role::Gateway),
-        ["ns", namespace, "sa", account] if outside => namespace
-            .parse()
-            .ok()
-            .map(|namespace| Role::Workload { namespace, account: (*account).to_owned() }),
+        ["ns", namespace, "sa", account] if outside => {
+            namespace.parse().ok().map(|namespace| Role::Workload {
+                namespace,
+                account: (*account).to_owned(),
+            })
+        }
         _ => None,
     };
     found.unwrap_or(Role::Other)
@@ -84,9 +86,13 @@ pub fn admin_id(
 }
 
 /// Trust domains, cluster ids and numbers contain only characters that a SPIFFE id allows, and are short enough.
-#[allow(clippy::expect_used, reason = "every part was validated by its own type")]
+#[allow(
+    clippy::expect_used,
+    reason = "every part was validated by its own type"
+)]
 fn known_good(text: String) -> SpiffeId {
-    text.parse().expect("a SPIFFE id made of validated parts is valid")
+    text.parse()
+        .expect("a SPIFFE id made of validated parts is valid")
 }
 
 #[cfg(test)]
@@ -97,20 +103,59 @@ mod tests {
     fn roles_are_limited_to_their_trust_domain() {
         let lab: TrustDomain = "lab".parse().unwrap();
         let east: ClusterId = "east".parse().unwrap();
-        let workload = Role::Workload { namespace: "demo".parse().unwrap(), account: "echo".to_owned() };
+        let workload = Role::Workload {
+            namespace: "demo".parse().unwrap(),
+            account: "echo".to_owned(),
+        };
         let cases = [
-            ("spiffe://lab/isthmus/server/7", Role::Server(ServerId(7)), Role::Server(ServerId(7))),
+            (
+                "spiffe://lab/isthmus/server/7",
+                Role::Server(ServerId(7)),
+                Role::Server(ServerId(7)),
+            ),
             ("spiffe://lab/isthmus/server/07", Role::Other, Role::Other),
-            ("spiffe://east.lab/isthmus/server/7", Role::Other, Role::Server(ServerId(7))),
-            ("spiffe://lab/isthmus/agent/east", Role::Agent(east.clone()), Role::Agent(east.clone())),
+            (
+                "spiffe://east.lab/isthmus/server/7",
+                Role::Other,
+                Role::Server(ServerId(7)),
+            ),
+            (
+                "spiffe://lab/isthmus/agent/east",
+                Role::Agent(east.clone()),
+                Role::Agent(east.clone()),
+            ),
             ("spiffe://lab/isthmus/agent/EAST", Role::Other, Role::Other),
-            ("spiffe://east.lab/isthmus/agent/east", Role::Other, Role::Agent(east)),
-            ("spiffe://lab/isthmus/admin/ana", Role::Admin("ana".into()), Role::Admin("ana".into())),
-            ("spiffe://east.lab/isthmus/admin/ana", Role::Other, Role::Admin("ana".into())),
-            ("spiffe://east.lab/isthmus/gateway", Role::Gateway, Role::Gateway),
+            (
+                "spiffe://east.lab/isthmus/agent/east",
+                Role::Other,
+                Role::Agent(east),
+            ),
+            (
+                "spiffe://lab/isthmus/admin/ana",
+                Role::Admin("ana".into()),
+                Role::Admin("ana".into()),
+            ),
+            (
+                "spiffe://east.lab/isthmus/admin/ana",
+                Role::Other,
+                Role::Admin("ana".into()),
+            ),
+            (
+                "spiffe://east.lab/isthmus/gateway",
+                Role::Gateway,
+                Role::Gateway,
+            ),
             ("spiffe://lab/isthmus/gateway", Role::Other, Role::Gateway),
-            ("spiffe://east.lab/isthmus/gateway/x", Role::Other, Role::Other),
-            ("spiffe://east.lab/ns/demo/sa/echo", workload.clone(), workload.clone()),
+            (
+                "spiffe://east.lab/isthmus/gateway/x",
+                Role::Other,
+                Role::Other,
+            ),
+            (
+                "spiffe://east.lab/ns/demo/sa/echo",
+                workload.clone(),
+                workload.clone(),
+            ),
             ("spiffe://lab/ns/demo/sa/echo", Role::Other, workload),
             ("spiffe://east.lab/ns/demo/sa", Role::Other, Role::Other),
         ];
@@ -125,10 +170,19 @@ mod tests {
     fn component_ids_parse_to_their_role() {
         let lab: TrustDomain = "lab".parse().unwrap();
         let east: ClusterId = "east".parse().unwrap();
-        assert_eq!(role(&server_id(&lab, ServerId(u64::MAX)), Some(&lab)), Role::Server(ServerId(u64::MAX)));
+        assert_eq!(
+            role(&server_id(&lab, ServerId(u64::MAX)), Some(&lab)),
+            Role::Server(ServerId(u64::MAX))
+        );
         assert_eq!(role(&agent_id(&lab, &east), Some(&lab)), Role::Agent(east));
-        assert_eq!(role(&gateway_id(&"east.lab".parse().unwrap()), Some(&lab)), Role::Gateway);
-        assert_eq!(role(&admin_id(&lab, "ana").unwrap(), Some(&lab)), Role::Admin("ana".into()));
+        assert_eq!(
+            role(&gateway_id(&"east.lab".parse().unwrap()), Some(&lab)),
+            Role::Gateway
+        );
+        assert_eq!(
+            role(&admin_id(&lab, "ana").unwrap(), Some(&lab)),
+            Role::Admin("ana".into())
+        );
         for wrong in ["", "a/b", "..", "ä"] {
             assert!(admin_id(&lab, wrong).is_err(), "{wrong}");
         }

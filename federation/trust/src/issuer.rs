@@ -74,7 +74,11 @@ pub trait CertificateIssuer: fmt::Debug + Send + Sync + 'static {
         let key = PrivateKey::generate().map_err(IssueError::Ca)?;
         let request = key.csr().map_err(IssueError::Ca)?;
         let request = csr::verify_csr(&request.0).map_err(IssueError::Request)?;
-        let chain = self.sign(&request, id, description)?.into_iter().map(Into::into).collect();
+        let chain = self
+            .sign(&request, id, description)?
+            .into_iter()
+            .map(Into::into)
+            .collect();
         Identity::new(chain, &key).map_err(IssueError::Ca)
     }
 }
@@ -89,7 +93,10 @@ pub struct LocalCa {
 impl LocalCa {
     /// Creates an issuer. Its certificates are valid for `lifetime`.
     pub fn new(ca: Arc<DomainCa>, lifetime: Duration) -> Self {
-        Self { ca: ArcSwap::new(ca), lifetime }
+        Self {
+            ca: ArcSwap::new(ca),
+            lifetime,
+        }
     }
 
     /// Replaces the CA.
@@ -115,7 +122,14 @@ impl CertificateIssuer for LocalCa {
         description: Option<&str>,
     ) -> Result<Vec<Vec<u8>>, IssueError> {
         let lifetime = Lifetime::starting_at(SystemTime::now(), self.lifetime.min(at_most));
-        let chain = self.ca.load().issue_described(csr, id, description, lifetime).map_err(IssueError::Ca)?;
-        Ok(chain.into_iter().map(|certificate| certificate.to_vec()).collect())
+        let chain = self
+            .ca
+            .load()
+            .issue_described(csr, id, description, lifetime)
+            .map_err(IssueError::Ca)?;
+        Ok(chain
+            .into_iter()
+            .map(|certificate| certificate.to_vec())
+            .collect())
     }
 }

@@ -48,7 +48,11 @@ pub enum InvalidJoinToken {
 impl JoinTokenText {
     /// Creates a token from its parts. The secret must come from a cryptographic random generator.
     pub fn new(cluster: ClusterId, secret: [u8; 32], ca_sha256: [u8; 32]) -> Self {
-        Self { cluster, secret: Zeroizing::new(secret), ca_sha256 }
+        Self {
+            cluster,
+            secret: Zeroizing::new(secret),
+            ca_sha256,
+        }
     }
 
     /// Creates a token with a new secret.
@@ -90,7 +94,11 @@ fn decode_secret(text: &str) -> Result<Zeroizing<[u8; 32]>, InvalidJoinToken> {
     if text.len() > MAX_TOKEN {
         return Err(InvalidJoinToken::Secret);
     }
-    let bytes = Zeroizing::new(URL_SAFE_NO_PAD.decode(text).map_err(|_| InvalidJoinToken::Secret)?);
+    let bytes = Zeroizing::new(
+        URL_SAFE_NO_PAD
+            .decode(text)
+            .map_err(|_| InvalidJoinToken::Secret)?,
+    );
     let secret = <[u8; 32]>::try_from(bytes.as_slice()).map_err(|_| InvalidJoinToken::Secret)?;
     Ok(Zeroizing::new(secret))
 }
@@ -131,7 +139,13 @@ impl FromStr for JoinTokenText {
 impl fmt::Display for JoinTokenText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let secret = self.secret_text();
-        write!(f, "{PREFIX}.{}.{}.{}", self.cluster, *secret, hex::encode(self.ca_sha256))
+        write!(
+            f,
+            "{PREFIX}.{}.{}.{}",
+            self.cluster,
+            *secret,
+            hex::encode(self.ca_sha256)
+        )
     }
 }
 

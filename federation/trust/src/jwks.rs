@@ -74,9 +74,16 @@ struct Jwk {
 
 /// Writes a bundle as a JWK set. Malformed CA certificates are left out.
 pub fn to_jwks(bundle: &Bundle) -> String {
-    let keys = bundle.authorities.iter().filter_map(|ca| jwk(&ca.0)).collect();
-    let document =
-        Document { keys, spiffe_sequence: bundle.sequence, spiffe_refresh_hint: bundle.refresh_hint };
+    let keys = bundle
+        .authorities
+        .iter()
+        .filter_map(|ca| jwk(&ca.0))
+        .collect();
+    let document = Document {
+        keys,
+        spiffe_sequence: bundle.sequence,
+        spiffe_refresh_hint: bundle.refresh_hint,
+    };
     // Cannot fail: the document contains only strings and numbers.
     serde_json::to_string_pretty(&document).unwrap_or_default()
 }
@@ -92,12 +99,20 @@ pub fn from_jwks(domain: &TrustDomain, text: &str) -> Result<Bundle, JwksError> 
     }
     let document: Document = serde_json::from_str(text).map_err(JwksError::Json)?;
     let mut authorities: Vec<CaCertificate> = Vec::new();
-    let svid_keys = document.keys.iter().filter(|key| key.usage.as_deref() == Some(X509_SVID));
+    let svid_keys = document
+        .keys
+        .iter()
+        .filter(|key| key.usage.as_deref() == Some(X509_SVID));
     // Only the first certificate of an entry counts. Entries without certificates are ignored.
     for (at, text) in svid_keys.filter_map(|key| key.x5c.first()).enumerate() {
-        let der = STANDARD.decode(text).map_err(|_| JwksError::Base64(at + 1))?;
+        let der = STANDARD
+            .decode(text)
+            .map_err(|_| JwksError::Base64(at + 1))?;
         let checked = Anchor::parse(domain, &CertificateDer::from(der.as_slice()));
-        checked.map_err(|source| JwksError::CaCertificate { number: at + 1, source })?;
+        checked.map_err(|source| JwksError::CaCertificate {
+            number: at + 1,
+            source,
+        })?;
         let ca = CaCertificate(der);
         if !authorities.contains(&ca) {
             authorities.push(ca);
@@ -106,14 +121,23 @@ pub fn from_jwks(domain: &TrustDomain, text: &str) -> Result<Bundle, JwksError> 
             return Err(JwksError::TooMany);
         }
     }
-    Ok(Bundle::new(domain.clone(), authorities, document.spiffe_sequence, document.spiffe_refresh_hint))
+    Ok(Bundle::new(
+        domain.clone(),
+        authorities,
+        document.spiffe_sequence,
+        document.spiffe_refresh_hint,
+    ))
 }
 
 fn jwk(der: &[u8]) -> Option<Jwk> {
     let certificate = CertificateDer::from(der);
     let parsed = parse_certificate(&certificate).ok()?;
     let key = public_key(parsed.public_key())?;
-    Some(Jwk { usage: Some(X509_SVID.to_owned()), x5c: vec![STANDARD.encode(der)], ..key })
+    Some(Jwk {
+        usage: Some(X509_SVID.to_owned()),
+        x5c: vec![STANDARD.encode(der)],
+        ..key
+    })
 }
 
 /// The public key as in RFC 7518, for readers that do not parse the certificate.
@@ -131,11 +155,22 @@ fn public_key(key: &SubjectPublicKeyInfo<'_>) -> Option<Jwk> {
                 _ => return None,
             };
             let (kty, crv) = ("EC".to_owned(), Some(crv.to_owned()));
-            Some(Jwk { kty, crv, x: text(x), y: text(y), ..Jwk::default() })
+            Some(Jwk {
+                kty,
+                crv,
+                x: text(x),
+                y: text(y),
+                ..Jwk::default()
+            })
         }
         PublicKey::RSA(rsa) => {
             let (n, e) = (text(unsigned(rsa.modulus)), text(unsigned(rsa.exponent)));
-            Some(Jwk { kty: "RSA".to_owned(), n, e, ..Jwk::default() })
+            Some(Jwk {
+                kty: "RSA".to_owned(),
+                n,
+                e,
+                ..Jwk::default()
+            })
         }
         _ => None,
     }
@@ -147,12 +182,18 @@ fn unsigned(number: &[u8]) -> &[u8] {
     number.get(zeros..).unwrap_or_default()
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]
+#[allow(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde asks for a reference"
+)]
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]
+#[allow(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde asks for a reference"
+)]
 fn is_zero_hint(number: &u32) -> bool {
     *number == 0
 }

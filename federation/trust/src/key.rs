@@ -73,18 +73,26 @@ impl PrivateKey {
     /// # Errors
     /// When there is no key, or it is encrypted.
     pub fn from_pem(pem: &str) -> Result<Self, TrustError> {
-        if pem.contains("-----BEGIN ENCRYPTED PRIVATE KEY") || pem.contains("Proc-Type: 4,ENCRYPTED") {
+        if pem.contains("-----BEGIN ENCRYPTED PRIVATE KEY")
+            || pem.contains("Proc-Type: 4,ENCRYPTED")
+        {
             return Err(TrustError::Encrypted);
         }
-        let der = PrivateKeyDer::from_pem_slice(normalize(pem).as_bytes()).map_err(|_| TrustError::NoKey)?;
-        KeyPair::try_from(&pkcs8(&der)?).map(Self::of).map_err(TrustError::Key)
+        let der = PrivateKeyDer::from_pem_slice(normalize(pem).as_bytes())
+            .map_err(|_| TrustError::NoKey)?;
+        KeyPair::try_from(&pkcs8(&der)?)
+            .map(Self::of)
+            .map_err(TrustError::Key)
     }
 
     /// Checks that the key matches `certificate`.
     ///
     /// # Errors
     /// When it does not match.
-    pub fn matches_certificate(&self, certificate: &CertificateDer<'static>) -> Result<(), TrustError> {
+    pub fn matches_certificate(
+        &self,
+        certificate: &CertificateDer<'static>,
+    ) -> Result<(), TrustError> {
         crate::identity::certified_key(vec![certificate.clone()], self).map(drop)
     }
 
@@ -101,7 +109,9 @@ impl PrivateKey {
     pub fn csr(&self) -> Result<CsrDer, TrustError> {
         let mut params = CertificateParams::default();
         params.distinguished_name = rcgen::DistinguishedName::new();
-        let request = params.serialize_request(&self.0.0).map_err(TrustError::Issue)?;
+        let request = params
+            .serialize_request(&self.0.0)
+            .map_err(TrustError::Issue)?;
         Ok(CsrDer(request.der().to_vec()))
     }
 
@@ -116,7 +126,9 @@ impl PrivateKey {
         // The signing CA assigns the serial number.
         params.serial_number = None;
         params.subject_alt_names = vec![uri(format!("spiffe://{domain}"))?];
-        let request = params.serialize_request(&self.0.0).and_then(|request| request.pem());
+        let request = params
+            .serialize_request(&self.0.0)
+            .and_then(|request| request.pem());
         request.map_err(TrustError::Issue)
     }
 
@@ -139,15 +151,21 @@ fn pkcs8(key: &PrivateKeyDer<'_>) -> Result<PrivatePkcs8KeyDer<'static>, TrustEr
     let written: Vec<u8> = match key {
         PrivateKeyDer::Pkcs8(key) => key.secret_pkcs8_der().to_vec(),
         PrivateKeyDer::Sec1(key) => {
-            let curves = [&ECDSA_P256_SHA256_ASN1_SIGNING, &ECDSA_P384_SHA384_ASN1_SIGNING];
-            let pair = curves
-                .into_iter()
-                .find_map(|curve| EcdsaKeyPair::from_private_key_der(curve, key.secret_sec1_der()).ok());
-            let written = pair.and_then(|pair| pair.to_pkcs8v1().ok()).ok_or(TrustError::NoKey)?;
+            let curves = [
+                &ECDSA_P256_SHA256_ASN1_SIGNING,
+                &ECDSA_P384_SHA384_ASN1_SIGNING,
+            ];
+            let pair = curves.into_iter().find_map(|curve| {
+                EcdsaKeyPair::from_private_key_der(curve, key.secret_sec1_der()).ok()
+            });
+            let written = pair
+                .and_then(|pair| pair.to_pkcs8v1().ok())
+                .ok_or(TrustError::NoKey)?;
             written.as_ref().to_vec()
         }
         PrivateKeyDer::Pkcs1(key) => {
-            let pair = RsaKeyPair::from_der(key.secret_pkcs1_der()).map_err(|_| TrustError::NoKey)?;
+            let pair =
+                RsaKeyPair::from_der(key.secret_pkcs1_der()).map_err(|_| TrustError::NoKey)?;
             let written: Pkcs8V1Der<'_> = pair.as_der().map_err(|_| TrustError::NoKey)?;
             written.as_ref().to_vec()
         }

@@ -24,7 +24,10 @@ impl Lifetime {
         let now = unix_seconds(now);
         let back = i64::try_from(BACK_DATING.as_secs()).unwrap_or(0);
         let length = i64::try_from(length.as_secs()).unwrap_or(i64::MAX);
-        Self { not_before: now.saturating_sub(back), not_after: now.saturating_add(length) }
+        Self {
+            not_before: now.saturating_sub(back),
+            not_after: now.saturating_add(length),
+        }
     }
 
     /// The intersection with `outer`; `None` if it is empty.
@@ -38,7 +41,8 @@ impl Lifetime {
     }
 
     pub(crate) fn dates(self) -> Result<(OffsetDateTime, OffsetDateTime), TrustError> {
-        let date = |at: i64| OffsetDateTime::from_unix_timestamp(at).map_err(|_| TrustError::Time(at));
+        let date =
+            |at: i64| OffsetDateTime::from_unix_timestamp(at).map_err(|_| TrustError::Time(at));
         Ok((date(self.not_before)?, date(self.not_after)?))
     }
 }
@@ -56,7 +60,11 @@ pub fn unix_seconds(at: SystemTime) -> i64 {
 #[must_use]
 pub fn system_time(seconds: i64) -> SystemTime {
     let distance = Duration::from_secs(seconds.unsigned_abs());
-    let at = if seconds < 0 { UNIX_EPOCH.checked_sub(distance) } else { UNIX_EPOCH.checked_add(distance) };
+    let at = if seconds < 0 {
+        UNIX_EPOCH.checked_sub(distance)
+    } else {
+        UNIX_EPOCH.checked_add(distance)
+    };
     at.unwrap_or(UNIX_EPOCH)
 }
 
@@ -68,10 +76,31 @@ mod tests {
     fn lifetime_is_back_dated_and_limited_by_issuer() {
         let now = system_time(1_000_000);
         let life = Lifetime::starting_at(now, Duration::from_secs(3_600));
-        assert_eq!(life, Lifetime { not_before: 999_700, not_after: 1_003_600 });
-        let outer = Lifetime { not_before: 0, not_after: 1_000_100 };
-        assert_eq!(life.within(outer), Some(Lifetime { not_before: 999_700, not_after: 1_000_100 }));
-        assert_eq!(life.within(Lifetime { not_before: 0, not_after: 10 }), None);
+        assert_eq!(
+            life,
+            Lifetime {
+                not_before: 999_700,
+                not_after: 1_003_600
+            }
+        );
+        let outer = Lifetime {
+            not_before: 0,
+            not_after: 1_000_100,
+        };
+        assert_eq!(
+            life.within(outer),
+            Some(Lifetime {
+                not_before: 999_700,
+                not_after: 1_000_100
+            })
+        );
+        assert_eq!(
+            life.within(Lifetime {
+                not_before: 0,
+                not_after: 10
+            }),
+            None
+        );
     }
 
     #[test]

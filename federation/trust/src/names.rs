@@ -18,7 +18,10 @@ pub(crate) fn issued_by(
     certificate: &CertificateDer<'static>,
 ) -> Result<CertificateDer<'static>, TrustError> {
     let (ca, parsed) = (parse_certificate(ca), parse_certificate(certificate));
-    let (ca, parsed) = (ca.map_err(TrustError::Svid)?, parsed.map_err(TrustError::Svid)?);
+    let (ca, parsed) = (
+        ca.map_err(TrustError::Svid)?,
+        parsed.map_err(TrustError::Svid)?,
+    );
     let issuer = ca.subject().as_raw();
     if parsed.issuer().as_raw() == issuer {
         return Ok(certificate.clone());
@@ -43,7 +46,9 @@ pub(crate) fn with_names(
         *fields.get_mut(5)? = subject;
     }
     let contents = sequence(&fields)?;
-    let signature = BitString::new(0, &key.sign(&contents).ok()?).to_der_vec().ok()?;
+    let signature = BitString::new(0, &key.sign(&contents).ok()?)
+        .to_der_vec()
+        .ok()?;
     sequence(&[&contents, algorithm, &signature]).map(CertificateDer::from)
 }
 

@@ -80,7 +80,9 @@ pub enum PeerError {
     #[error("peer's identity or certificate is revoked")]
     Revoked,
     /// The peer did not present the pinned CA certificate.
-    #[error("the join token belongs to another clusterset than this server of {0}, or to an older CA of it")]
+    #[error(
+        "the join token belongs to another clusterset than this server of {0}, or to an older CA of it"
+    )]
     NotPinned(TrustDomain),
     /// The certificate is valid, but the identity is not authorized.
     #[error("peer is not authorized")]
@@ -121,12 +123,14 @@ impl PeerError {
                 CertificateError::UnknownIssuer
             }
             Self::NotAuthorized(_) => CertificateError::ApplicationVerificationFailure,
-            Self::Expired { at, now } => {
-                CertificateError::ExpiredContext { time: unix_time(now), not_after: unix_time(at) }
-            }
-            Self::NotYetValid { from, now } => {
-                CertificateError::NotValidYetContext { time: unix_time(now), not_before: unix_time(from) }
-            }
+            Self::Expired { at, now } => CertificateError::ExpiredContext {
+                time: unix_time(now),
+                not_after: unix_time(at),
+            },
+            Self::NotYetValid { from, now } => CertificateError::NotValidYetContext {
+                time: unix_time(now),
+                not_before: unix_time(from),
+            },
             Self::Revoked => CertificateError::Revoked,
             Self::Malformed => CertificateError::BadEncoding,
             Self::TooLong
@@ -155,9 +159,9 @@ impl PeerError {
                     "not_yet_valid"
                 }
                 CertificateError::Revoked => "revoked",
-                CertificateError::Other(OtherError(inner)) => {
-                    inner.downcast_ref::<Self>().map_or("malformed", Self::reason)
-                }
+                CertificateError::Other(OtherError(inner)) => inner
+                    .downcast_ref::<Self>()
+                    .map_or("malformed", Self::reason),
                 _ => "malformed",
             }),
             _ => None,
@@ -174,14 +178,23 @@ pub fn explain_tls(error: &rustls::Error) -> Option<String> {
     let seconds = |time: &UnixTime| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
     match error {
         rustls::Error::InvalidCertificate(error) => match error {
-            CertificateError::ExpiredContext { time, not_after } => {
-                Some(PeerError::Expired { at: seconds(not_after), now: seconds(time) }.to_string())
-            }
-            CertificateError::NotValidYetContext { time, not_before } => {
-                Some(PeerError::NotYetValid { from: seconds(not_before), now: seconds(time) }.to_string())
-            }
+            CertificateError::ExpiredContext { time, not_after } => Some(
+                PeerError::Expired {
+                    at: seconds(not_after),
+                    now: seconds(time),
+                }
+                .to_string(),
+            ),
+            CertificateError::NotValidYetContext { time, not_before } => Some(
+                PeerError::NotYetValid {
+                    from: seconds(not_before),
+                    now: seconds(time),
+                }
+                .to_string(),
+            ),
             CertificateError::UnknownIssuer => Some(
-                "peer's certificate is of another clusterset, or of another CA of the same name".to_owned(),
+                "peer's certificate is of another clusterset, or of another CA of the same name"
+                    .to_owned(),
             ),
             CertificateError::Other(OtherError(inner)) => Some(inner.to_string()),
             _ => None,

@@ -16,13 +16,20 @@ const DASHES: &str = "-----";
 const TRUSTED: &str = "TRUSTED CERTIFICATE";
 
 /// Writes certificates in the given order.
-pub fn write_certificates<'a, 'b: 'a>(chain: impl IntoIterator<Item = &'a CertificateDer<'b>>) -> String {
-    chain.into_iter().map(|certificate| write("CERTIFICATE", certificate).to_string()).collect()
+pub fn write_certificates<'a, 'b: 'a>(
+    chain: impl IntoIterator<Item = &'a CertificateDer<'b>>,
+) -> String {
+    chain
+        .into_iter()
+        .map(|certificate| write("CERTIFICATE", certificate).to_string())
+        .collect()
 }
 
 fn write(label: &str, der: &[u8]) -> Zeroizing<String> {
     let body = Zeroizing::new(STANDARD.encode(der));
-    let mut text = Zeroizing::new(String::with_capacity(body.len() + body.len() / 64 + 2 * label.len() + 64));
+    let mut text = Zeroizing::new(String::with_capacity(
+        body.len() + body.len() / 64 + 2 * label.len() + 64,
+    ));
     text.extend([BEGIN, label, DASHES]);
     for (index, c) in body.chars().enumerate() {
         if index % 64 == 0 {
@@ -54,7 +61,10 @@ pub fn read_certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, Tru
 
 fn without_trust_settings(der: CertificateDer<'static>) -> CertificateDer<'static> {
     let parsed = x509_parser::parse_x509_certificate(&der);
-    let certificate = parsed.ok().and_then(|(settings, _)| der.strip_suffix(settings)).map(<[u8]>::to_vec);
+    let certificate = parsed
+        .ok()
+        .and_then(|(settings, _)| der.strip_suffix(settings))
+        .map(<[u8]>::to_vec);
     certificate.map_or(der, CertificateDer::from)
 }
 
@@ -84,7 +94,9 @@ pub fn decode_text(bytes: &[u8]) -> Option<Zeroizing<String>> {
     let text = match decode_utf16(bytes) {
         // The text may be a secret, also if it is not valid.
         Some(decoded) => decoded.map_err(Zeroizing::new).ok()?,
-        None => str::from_utf8(bytes.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(bytes)).ok()?.to_owned(),
+        None => str::from_utf8(bytes.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(bytes))
+            .ok()?
+            .to_owned(),
     };
     Some(Zeroizing::new(text))
 }
@@ -102,7 +114,9 @@ pub fn decode_utf16(bytes: &[u8]) -> Option<Result<String, String>> {
     let (units, odd) = rest.as_chunks::<2>();
     let mut text = String::with_capacity(rest.len() * 2);
     for decoded in char::decode_utf16(units.iter().map(|two| unit(*two))) {
-        let Ok(decoded) = decoded else { return Some(Err(text)) };
+        let Ok(decoded) = decoded else {
+            return Some(Err(text));
+        };
         text.push(decoded);
     }
     Some(if odd.is_empty() { Ok(text) } else { Err(text) })
@@ -112,11 +126,14 @@ pub fn decode_utf16(bytes: &[u8]) -> Option<Result<String, String>> {
 /// between them, indented, in one line, or with `\n` as two characters. Text outside of sections is dropped.
 pub(crate) fn normalize(text: &str) -> Zeroizing<String> {
     // The capacity prevents copies of keys in freed memory.
-    let mut clean = Zeroizing::new(String::with_capacity(text.len() + 4 * text.matches(BEGIN).count()));
+    let mut clean = Zeroizing::new(String::with_capacity(
+        text.len() + 4 * text.matches(BEGIN).count(),
+    ));
     let mut rest = text;
     while let Some((_, section)) = rest.split_once(BEGIN) {
-        let Some(((label, body), after)) =
-            section.split_once(END).and_then(|(head, after)| Some((head.split_once(DASHES)?, after)))
+        let Some(((label, body), after)) = section
+            .split_once(END)
+            .and_then(|(head, after)| Some((head.split_once(DASHES)?, after)))
         else {
             // Not a complete section. The parser reports it.
             clean.extend([BEGIN, section]);

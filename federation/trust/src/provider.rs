@@ -14,7 +14,14 @@ pub fn provider() -> Arc<CryptoProvider> {
 /// Prefers the post-quantum key exchange. A client also sends the X25519 part of its key as a share of its own, so a server without
 /// ML-KEM needs no HelloRetryRequest.
 fn create() -> Arc<CryptoProvider> {
-    let kx_groups =
-        vec![kx_group::X25519MLKEM768, kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
-    Arc::new(CryptoProvider { kx_groups, ..default_provider() })
+    let kx_groups = vec![
+        kx_group::X25519MLKEM768,
+        kx_group::X25519,
+        kx_group::SECP256R1,
+        kx_group::SECP384R1,
+    ];
+    Arc::new(CryptoProvider {
+        kx_groups,
+        ..default_provider()
+    })
 }

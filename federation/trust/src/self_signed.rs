@@ -34,7 +34,9 @@ impl SelfSigned {
         let key = PrivateKey::generate()?;
         let mut params = CertificateParams::new([name.to_owned()]).map_err(TrustError::Issue)?;
         (params.not_before, params.not_after) = lifetime.dates()?;
-        let certificate = params.self_signed(&*key.pair()).map_err(TrustError::Issue)?;
+        let certificate = params
+            .self_signed(&*key.pair())
+            .map_err(TrustError::Issue)?;
         Self::from_pem(&certificate.pem(), &key.to_pem())
     }
 
@@ -44,10 +46,15 @@ impl SelfSigned {
     /// If one of them is invalid, or they do not match.
     pub fn from_pem(certificate: &str, key: &str) -> Result<Self, TrustError> {
         let (chain, private_key) = (read_certificates(certificate)?, PrivateKey::from_pem(key)?);
-        let lifetime =
-            lifetime_of(chain.first().ok_or(TrustError::NoCertificate)?).map_err(TrustError::Svid)?;
+        let lifetime = lifetime_of(chain.first().ok_or(TrustError::NoCertificate)?)
+            .map_err(TrustError::Svid)?;
         let key = Arc::new(certified_key(chain, &private_key)?);
-        Ok(Self { pem: certificate.to_owned(), key, lifetime, private_key })
+        Ok(Self {
+            pem: certificate.to_owned(),
+            key,
+            lifetime,
+            private_key,
+        })
     }
 
     /// The private key as PEM.

@@ -14,10 +14,16 @@ pub fn clusters_with_same_ca_key<'a>(
     for (cluster, bundle) in clusters {
         let (bundles, _) = BundleSet::from_bundles([bundle]);
         for ca in bundles.get(&bundle.trust_domain).into_iter().flatten() {
-            by_key.entry(ca.public_key().to_vec()).or_default().insert(cluster.clone());
+            by_key
+                .entry(ca.public_key().to_vec())
+                .or_default()
+                .insert(cluster.clone());
         }
     }
-    by_key.into_values().filter(|clusters| clusters.len() > 1).collect()
+    by_key
+        .into_values()
+        .filter(|clusters| clusters.len() > 1)
+        .collect()
 }
 
 #[cfg(test)]
@@ -30,7 +36,9 @@ mod tests {
     /// A CA certificate without a trust domain, as external CAs issue them.
     fn ca(name: &str, key: &KeyPair) -> CaCertificate {
         let mut params = CertificateParams::new([]).unwrap();
-        params.distinguished_name.push(rcgen::DnType::CommonName, name);
+        params
+            .distinguished_name
+            .push(rcgen::DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         CaCertificate(params.self_signed(key).unwrap().der().to_vec())
     }
@@ -43,14 +51,21 @@ mod tests {
             ("north", vec![ca("one", &own)]),
             ("south", vec![]),
             // Another certificate with the same key, during a rotation.
-            ("west", vec![ca("new", &KeyPair::generate().unwrap()), ca("other name", &shared)]),
+            (
+                "west",
+                vec![
+                    ca("new", &KeyPair::generate().unwrap()),
+                    ca("other name", &shared),
+                ],
+            ),
         ];
         let bundles = bundles.map(|(cluster, cas)| {
             let cluster: ClusterId = cluster.parse().unwrap();
             let bundle = Bundle::new(format!("{cluster}.lab").parse().unwrap(), cas, 1, 0);
             (cluster, bundle)
         });
-        let found = clusters_with_same_ca_key(bundles.iter().map(|(cluster, bundle)| (cluster, bundle)));
+        let found =
+            clusters_with_same_ca_key(bundles.iter().map(|(cluster, bundle)| (cluster, bundle)));
         let expected = BTreeSet::from(["east", "west"].map(|cluster| cluster.parse().unwrap()));
         assert_eq!(found, BTreeSet::from([expected]));
     }

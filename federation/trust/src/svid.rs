@@ -35,18 +35,25 @@ impl Svid {
     /// present, must include server and client authentication.
     pub fn parse(leaf: &CertificateDer<'_>) -> Result<Self, PeerError> {
         let certificate = parse_certificate(leaf)?;
-        let constraints = certificate.basic_constraints().map_err(|_| PeerError::Malformed)?;
+        let constraints = certificate
+            .basic_constraints()
+            .map_err(|_| PeerError::Malformed)?;
         if constraints.is_some_and(|c| c.value.ca) {
             return Err(PeerError::LeafIsCa);
         }
-        let usage = certificate.key_usage().map_err(|_| PeerError::Malformed)?.ok_or(PeerError::KeyUsage)?;
+        let usage = certificate
+            .key_usage()
+            .map_err(|_| PeerError::Malformed)?
+            .ok_or(PeerError::KeyUsage)?;
         if usage.value.key_cert_sign() || usage.value.crl_sign() {
             return Err(PeerError::LeafMaySign);
         }
         if !usage.value.digital_signature() {
             return Err(PeerError::KeyUsage);
         }
-        let extended = certificate.extended_key_usage().map_err(|_| PeerError::Malformed)?;
+        let extended = certificate
+            .extended_key_usage()
+            .map_err(|_| PeerError::Malformed)?;
         if extended.is_some_and(|e| !(e.value.server_auth && e.value.client_auth)) {
             return Err(PeerError::ExtendedKeyUsage);
         }
@@ -58,14 +65,22 @@ impl Svid {
         };
         let serial = Serial::new(certificate.raw_serial()).ok_or(PeerError::Malformed)?;
         let mut attributes = certificate.subject().iter_attributes();
-        let description = attributes.find(|it| it.attr_type().iter().is_some_and(|oid| oid.eq(DESCRIPTION)));
+        let description =
+            attributes.find(|it| it.attr_type().iter().is_some_and(|oid| oid.eq(DESCRIPTION)));
         let description = description.and_then(|it| it.as_str().ok()).map(Arc::from);
-        Ok(Self { id, lifetime: validity(&certificate), serial, description })
+        Ok(Self {
+            id,
+            lifetime: validity(&certificate),
+            serial,
+            description,
+        })
     }
 }
 
 /// Parses a certificate of limited size without trailing data.
-pub(crate) fn parse_certificate<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, PeerError> {
+pub(crate) fn parse_certificate<'a>(
+    der: &'a CertificateDer<'_>,
+) -> Result<X509Certificate<'a>, PeerError> {
     if der.len() > MAX_CERTIFICATE_BYTES {
         return Err(PeerError::TooLong);
     }
@@ -76,9 +91,15 @@ pub(crate) fn parse_certificate<'a>(der: &'a CertificateDer<'_>) -> Result<X509C
 }
 
 /// The URI names of a certificate. DNS and other names are allowed and ignored.
-pub(crate) fn uri_names<'a>(certificate: &'a X509Certificate<'_>) -> Result<Vec<&'a str>, PeerError> {
-    let names = certificate.subject_alternative_name().map_err(|_| PeerError::Malformed)?;
-    let names = names.map(|n| n.value.general_names.as_slice()).unwrap_or_default();
+pub(crate) fn uri_names<'a>(
+    certificate: &'a X509Certificate<'_>,
+) -> Result<Vec<&'a str>, PeerError> {
+    let names = certificate
+        .subject_alternative_name()
+        .map_err(|_| PeerError::Malformed)?;
+    let names = names
+        .map(|n| n.value.general_names.as_slice())
+        .unwrap_or_default();
     let uri = |name: &'a GeneralName<'_>| match name {
         GeneralName::URI(uri) => Some(*uri),
         _ => None,
@@ -91,7 +112,11 @@ pub(crate) fn uri_names<'a>(certificate: &'a X509Certificate<'_>) -> Result<Vec<
 pub(crate) fn trust_domain_of(uri: &str) -> Option<TrustDomain> {
     let (scheme, name) = uri.split_once("://")?;
     let name = name.strip_suffix('/').unwrap_or(name).to_ascii_lowercase();
-    if scheme.eq_ignore_ascii_case("spiffe") { name.parse().ok() } else { None }
+    if scheme.eq_ignore_ascii_case("spiffe") {
+        name.parse().ok()
+    } else {
+        None
+    }
 }
 
 /// Validity period of a certificate.
@@ -104,5 +129,8 @@ pub fn lifetime_of(der: &CertificateDer<'_>) -> Result<Lifetime, PeerError> {
 
 pub(crate) fn validity(certificate: &X509Certificate<'_>) -> Lifetime {
     let validity = certificate.validity();
-    Lifetime { not_before: validity.not_before.timestamp(), not_after: validity.not_after.timestamp() }
+    Lifetime {
+        not_before: validity.not_before.timestamp(),
+        not_after: validity.not_after.timestamp(),
+    }
 }

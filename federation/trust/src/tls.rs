@@ -22,7 +22,8 @@ use client_verifier::ClientVerifier;
 use server_verifier::ServerVerifier;
 
 /// TLS 1.3, and 1.2 for older proxies.
-static VERSIONS: [&rustls::SupportedProtocolVersion; 2] = [&rustls::version::TLS13, &rustls::version::TLS12];
+static VERSIONS: [&rustls::SupportedProtocolVersion; 2] =
+    [&rustls::version::TLS13, &rustls::version::TLS12];
 
 /// Settings for [`server_config`].
 #[derive(Debug)]

@@ -8,8 +8,8 @@ use federation_model::{Bundle, CaId, Serial, SpiffeId, TrustDomain};
 use rustls_pki_types::{CertificateDer, UnixTime};
 use sha2::{Digest, Sha256};
 use webpki::{
-    EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter, KeyUsage, RequiredEkuNotFoundContext,
-    VerifiedPath,
+    EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter, KeyUsage,
+    RequiredEkuNotFoundContext, VerifiedPath,
 };
 
 use crate::bundle_set::{Anchor, BundleSet};
@@ -46,12 +46,28 @@ pub fn verify_peer(
     now: UnixTime,
 ) -> Result<VerifiedPeer, PeerError> {
     let (leaf, intermediates) = split(chain)?;
-    let Svid { id, serial, description, .. } = Svid::parse(leaf)?;
+    let Svid {
+        id,
+        serial,
+        description,
+        ..
+    } = Svid::parse(leaf)?;
     let domain = id.trust_domain();
-    let anchors = bundles.get(domain).ok_or_else(|| PeerError::UnknownTrustDomain(domain.clone()))?;
+    let anchors = bundles
+        .get(domain)
+        .ok_or_else(|| PeerError::UnknownTrustDomain(domain.clone()))?;
     let ca_id = verify_path(leaf, intermediates, anchors, domain, now)?;
-    let peer = VerifiedPeer { id, ca_id, serial, description };
-    if bundles.revokes(&peer) { Err(PeerError::Revoked) } else { Ok(peer) }
+    let peer = VerifiedPeer {
+        id,
+        ca_id,
+        serial,
+        description,
+    };
+    if bundles.revokes(&peer) {
+        Err(PeerError::Revoked)
+    } else {
+        Ok(peer)
+    }
 }
 
 /// Like [`verify_peer`], but the certificate of an agent may have expired up to [`RENEWAL_GRACE`] ago. Such a certificate is good
@@ -68,7 +84,10 @@ pub fn verify_for_renewal(
     let id = Svid::parse(leaf)?.id;
     let not_after = u64::try_from(lifetime_of(leaf)?.not_after).unwrap_or_default();
     let is_agent = matches!(role(&id, Some(id.trust_domain())), Role::Agent(_));
-    let is_in_grace = now.as_secs().checked_sub(not_after).is_some_and(|ago| ago <= RENEWAL_GRACE.as_secs());
+    let is_in_grace = now
+        .as_secs()
+        .checked_sub(not_after)
+        .is_some_and(|ago| ago <= RENEWAL_GRACE.as_secs());
     let at = if is_agent && is_in_grace {
         UnixTime::since_unix_epoch(Duration::from_secs(not_after))
     } else {
@@ -90,7 +109,12 @@ pub fn verify_pinned(
         .iter()
         .find(|certificate| Sha256::digest(certificate).as_slice() == ca_sha256)
         .ok_or_else(|| PeerError::NotPinned(id.trust_domain().clone()))?;
-    let bundle = Bundle::new(id.trust_domain().clone(), vec![CaCertificate(pinned.to_vec())], 0, 0);
+    let bundle = Bundle::new(
+        id.trust_domain().clone(),
+        vec![CaCertificate(pinned.to_vec())],
+        0,
+        0,
+    );
     let (bundles, _unusable) = BundleSet::from_bundles([&bundle]);
     verify_peer(chain, &bundles, now)
 }
@@ -119,12 +143,16 @@ fn verify_path(
 ) -> Result<CaId, PeerError> {
     let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
     // RFC 5280 leaves the dates of trust anchors to the application. Expired CAs are not trusted here.
-    let is_valid = |a: &&Anchor| (a.lifetime().not_before..=a.lifetime().not_after).contains(&seconds);
+    let is_valid =
+        |a: &&Anchor| (a.lifetime().not_before..=a.lifetime().not_after).contains(&seconds);
     let anchors: Vec<&Anchor> = anchors.iter().filter(is_valid).collect();
     if anchors.is_empty() {
         return Err(PeerError::NoValidCa(domain.clone()));
     }
-    let trust: Vec<_> = anchors.iter().map(|anchor| anchor.trust().clone()).collect();
+    let trust: Vec<_> = anchors
+        .iter()
+        .map(|anchor| anchor.trust().clone())
+        .collect();
     let acceptable = |path: &VerifiedPath<'_>| check_authorities(path, &anchors);
     let leaf = EndEntityCert::try_from(leaf).map_err(|error| convert_error(error, domain))?;
     let path = leaf.verify_for_usage(
@@ -137,7 +165,10 @@ fn verify_path(
         Some(&acceptable),
     );
     let path = path.map_err(|error| convert_error(error, domain))?;
-    let found = anchors.iter().find(|anchor| is_end_of(anchor, &path)).map(|anchor| anchor.id());
+    let found = anchors
+        .iter()
+        .find(|anchor| is_end_of(anchor, &path))
+        .map(|anchor| anchor.id());
     found.ok_or_else(|| PeerError::UnknownIssuer(domain.clone()))
 }
 
@@ -149,9 +180,9 @@ fn is_end_of(anchor: &Anchor, path: &VerifiedPath<'_>) -> bool {
 /// Checks what webpki does not: the path length of the trust anchor, and the key usage of the intermediate CAs.
 fn check_authorities(path: &VerifiedPath<'_>, anchors: &[&Anchor]) -> Result<(), webpki::Error> {
     let between = u32::try_from(path.intermediate_certificates().count()).unwrap_or(u32::MAX);
-    let allowed = anchors
-        .iter()
-        .any(|anchor| is_end_of(anchor, path) && anchor.path_len().is_none_or(|len| between <= len));
+    let allowed = anchors.iter().any(|anchor| {
+        is_end_of(anchor, path) && anchor.path_len().is_none_or(|len| between <= len)
+    });
     if !allowed {
         return Err(webpki::Error::PathLenConstraintViolated);
     }
@@ -176,11 +207,15 @@ impl ExtendedKeyUsageValidator for BothSidesOfTls {
             present.push(purpose?.to_decoded_oid());
         }
         let names = |oid: &[usize]| present.iter().any(|purpose| purpose == oid);
-        if present.is_empty() || (names(KeyUsage::SERVER_AUTH_REPR) && names(KeyUsage::CLIENT_AUTH_REPR)) {
+        if present.is_empty()
+            || (names(KeyUsage::SERVER_AUTH_REPR) && names(KeyUsage::CLIENT_AUTH_REPR))
+        {
             return Ok(());
         }
         let required = KeyUsage::server_auth();
-        Err(webpki::Error::RequiredEkuNotFoundContext(RequiredEkuNotFoundContext { required, present }))
+        Err(webpki::Error::RequiredEkuNotFoundContext(
+            RequiredEkuNotFoundContext { required, present },
+        ))
     }
 }
 
@@ -190,12 +225,14 @@ fn convert_error(error: webpki::Error, domain: &TrustDomain) -> PeerError {
     use webpki::Error as E;
     let seconds = |time: UnixTime| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
     match error {
-        E::CertExpired { time, not_after } => {
-            PeerError::Expired { at: seconds(not_after), now: seconds(time) }
-        }
-        E::CertNotValidYet { time, not_before } => {
-            PeerError::NotYetValid { from: seconds(not_before), now: seconds(time) }
-        }
+        E::CertExpired { time, not_after } => PeerError::Expired {
+            at: seconds(not_after),
+            now: seconds(time),
+        },
+        E::CertNotValidYet { time, not_before } => PeerError::NotYetValid {
+            from: seconds(not_before),
+            now: seconds(time),
+        },
         E::CaUsedAsEndEntity => PeerError::LeafIsCa,
         E::RequiredEkuNotFoundContext(_) | E::EmptyEkuExtension => PeerError::ExtendedKeyUsage,
         E::BadDer

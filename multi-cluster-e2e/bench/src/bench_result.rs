@@ -64,7 +64,20 @@ impl BenchResult {
     ) -> Self {
         let (case, better) = (case.into(), Better::Lower);
         let (peer, theirs, ratio, target, met) = (None, None, None, None, None);
-        Self { bench, case, metric, unit, better, ours, peer, theirs, ratio, samples, target, met }
+        Self {
+            bench,
+            case,
+            metric,
+            unit,
+            better,
+            ours,
+            peer,
+            theirs,
+            ratio,
+            samples,
+            target,
+            met,
+        }
     }
 
     /// A result for which higher values are better.
@@ -76,7 +89,10 @@ impl BenchResult {
         ours: f64,
         samples: u64,
     ) -> Self {
-        Self { better: Better::Higher, ..Self::lower_is_better(bench, case, metric, unit, ours, samples) }
+        Self {
+            better: Better::Higher,
+            ..Self::lower_is_better(bench, case, metric, unit, ours, samples)
+        }
     }
 
     /// Adds the value of another program from the same run.
@@ -136,8 +152,8 @@ mod tests {
 
     #[test]
     fn json_format_is_stable() {
-        let result =
-            BenchResult::lower_is_better("propagation", "gateway", "p99", "ms", 12.5, 100).with_target(100.0);
+        let result = BenchResult::lower_is_better("propagation", "gateway", "p99", "ms", 12.5, 100)
+            .with_target(100.0);
         let json = serde_json::to_string(&result).unwrap();
         assert_eq!(
             json,
@@ -155,7 +171,8 @@ mod tests {
 
     #[test]
     fn table_shows_missed_target() {
-        let result = BenchResult::lower_is_better("idle", "all", "cpu", "%", 7.0, 1).with_target(3.0);
+        let result =
+            BenchResult::lower_is_better("idle", "all", "cpu", "%", 7.0, 1).with_target(3.0);
         assert_eq!(result.met, Some(false));
         assert!(table(&[result]).contains("3: MISSED"));
     }

@@ -23,7 +23,11 @@ const MANY_SERVICES: usize = 100_000;
 ///
 /// # Errors
 /// If a program cannot start, or does not answer correctly.
-pub async fn measure(rounds: usize, seconds: u64, services: usize) -> anyhow::Result<Vec<BenchResult>> {
+pub async fn measure(
+    rounds: usize,
+    seconds: u64,
+    services: usize,
+) -> anyhow::Result<Vec<BenchResult>> {
     ensure!(
         rounds > 0 && seconds > 0 && services > 0,
         "--rounds, --seconds and --services must be at least 1"
@@ -46,8 +50,19 @@ pub async fn measure(rounds: usize, seconds: u64, services: usize) -> anyhow::Re
     let samples = rounds as u64;
     let mut results = Vec::new();
     for (metric, unit, values) in [
-        ("per_cpu", "1/s", measured.iter().map(|(per_cpu, ..)| median(per_cpu)).collect::<Vec<_>>()),
-        ("rate", "1/s", measured.iter().map(|(_, rate, _)| median(rate)).collect()),
+        (
+            "per_cpu",
+            "1/s",
+            measured
+                .iter()
+                .map(|(per_cpu, ..)| median(per_cpu))
+                .collect::<Vec<_>>(),
+        ),
+        (
+            "rate",
+            "1/s",
+            measured.iter().map(|(_, rate, _)| median(rate)).collect(),
+        ),
     ] {
         let (ours, peers) = values.split_first().unwrap_or((&f64::NAN, &[]));
         let ours = BenchResult::higher_is_better("dns", "queries", metric, unit, *ours, samples);
@@ -62,7 +77,9 @@ pub async fn measure(rounds: usize, seconds: u64, services: usize) -> anyhow::Re
         }
     }
     let lost = measured.first().map_or(f64::NAN, |(.., lost)| *lost);
-    results.push(BenchResult::lower_is_better("dns", "queries", "lost", "1", lost, samples));
+    results.push(BenchResult::lower_is_better(
+        "dns", "queries", "lost", "1", lost, samples,
+    ));
     drop(servers);
     let many = Server::isthmus(directory.path(), MANY_SERVICES).await?;
     load::run(&many, Duration::from_secs(seconds)).await?;

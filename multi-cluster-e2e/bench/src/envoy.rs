@@ -35,7 +35,10 @@ pub async fn measure(
     requests: u32,
     baseline: Option<PathBuf>,
 ) -> anyhow::Result<Vec<BenchResult>> {
-    ensure!(rounds > 0 && requests > 0, "--rounds and --requests must be at least 1");
+    ensure!(
+        rounds > 0 && requests > 0,
+        "--rounds and --requests must be at least 1"
+    );
     let mut labs = vec![start(None).await?];
     if let Some(dir) = baseline {
         labs.push(start(Some(Binaries::new(dir))).await?);
@@ -44,19 +47,34 @@ pub async fn measure(
     try_join_all(labs.iter().map(|lab| lab.down())).await?;
     let mut medians = measured?.into_iter();
     let ours = medians.next().unwrap_or(f64::NAN);
-    let result = BenchResult::lower_is_better("envoy", "remote requests", "cpu", "us", ours, rounds as u64);
+    let result =
+        BenchResult::lower_is_better("envoy", "remote requests", "cpu", "us", ours, rounds as u64);
     Ok(vec![match medians.next() {
-        Some(theirs) => result.compared_with("baseline", theirs).with_target_ratio(TARGET_RATIO),
+        Some(theirs) => result
+            .compared_with("baseline", theirs)
+            .with_target_ratio(TARGET_RATIO),
         None => result,
     }])
 }
 
 async fn start(binaries: Option<Binaries>) -> anyhow::Result<Arc<Lab>> {
     let (clusters, ports) = (vec!["east".parse()?, "west".parse()?], PortChoice::Random);
-    Lab::temporary(LabSpec { servers: 1, clusters, envoy: true, ports, binaries, ..LabSpec::default() }).await
+    Lab::temporary(LabSpec {
+        servers: 1,
+        clusters,
+        envoy: true,
+        ports,
+        binaries,
+        ..LabSpec::default()
+    })
+    .await
 }
 
-async fn median_cpu_micros(labs: &[Arc<Lab>], rounds: usize, requests: u32) -> anyhow::Result<Vec<f64>> {
+async fn median_cpu_micros(
+    labs: &[Arc<Lab>],
+    rounds: usize,
+    requests: u32,
+) -> anyhow::Result<Vec<f64>> {
     let mut samples = vec![Vec::new(); labs.len()];
     for _ in 0..rounds {
         for (lab, samples) in labs.iter().zip(&mut samples) {
@@ -71,7 +89,11 @@ async fn median_cpu_micros(labs: &[Arc<Lab>], rounds: usize, requests: u32) -> a
 
 /// Sends requests on one connection, from `east` to a service that only `west` exports.
 async fn send(lab: &Lab, requests: u32) -> anyhow::Result<()> {
-    let envoy = lab.cluster("east")?.envoy.as_ref().context("the lab has no Envoy")?;
+    let envoy = lab
+        .cluster("east")?
+        .envoy
+        .as_ref()
+        .context("the lab has no Envoy")?;
     let mut connection = Connection::open(envoy.outbound).await?;
     let host = format!("echo.demo.svc.clusterset.local:{SERVICE_PORT}");
     for _ in 0..requests {
@@ -81,6 +103,12 @@ async fn send(lab: &Lab, requests: u32) -> anyhow::Result<()> {
 }
 
 fn envoy_cpu(lab: &Lab) -> anyhow::Result<Duration> {
-    let pid = lab.processes().get(&lab.cluster("east")?.envoy_name()).and_then(Status::pid);
-    Ok(pid.and_then(ProcStat::read).context("the Envoy of east is not running")?.cpu)
+    let pid = lab
+        .processes()
+        .get(&lab.cluster("east")?.envoy_name())
+        .and_then(Status::pid);
+    Ok(pid
+        .and_then(ProcStat::read)
+        .context("the Envoy of east is not running")?
+        .cpu)
 }

@@ -28,12 +28,22 @@ const SLOW: Duration = Duration::from_millis(100);
 /// Runs `trials` trials of each of these faults, or of all if there are none, with `rate` requests per second.
 pub async fn measure(trials: u32, rate: u32, faults: &[Fault]) -> anyhow::Result<Vec<BenchResult>> {
     ensure!(trials > 0, "-n must be at least 1");
-    ensure!(rate >= 50, "--rate must be at least 50, so that requests detect the fault soon enough");
+    ensure!(
+        rate >= 50,
+        "--rate must be at least 50, so that requests detect the fault soon enough"
+    );
     let envoy = Binaries::envoy().is_ok();
     let lab = FailoverLab::start(envoy, rate).await?;
-    let results =
-        interruptible(run(&lab, trials, if faults.is_empty() { Fault::value_variants() } else { faults }))
-            .await;
+    let results = interruptible(run(
+        &lab,
+        trials,
+        if faults.is_empty() {
+            Fault::value_variants()
+        } else {
+            faults
+        },
+    ))
+    .await;
     lab.lab.down().await?;
     if !envoy {
         eprintln!("skipped the cases with Envoy, because Envoy is not installed; run `make envoy`");
@@ -43,7 +53,11 @@ pub async fn measure(trials: u32, rate: u32, faults: &[Fault]) -> anyhow::Result
 
 async fn run(lab: &FailoverLab, trials: u32, faults: &[Fault]) -> anyhow::Result<Vec<BenchResult>> {
     let mut results = Vec::new();
-    let proxies = if lab.envoy { &[Proxy::Gateway, Proxy::Envoy][..] } else { &[Proxy::Gateway] };
+    let proxies = if lab.envoy {
+        &[Proxy::Gateway, Proxy::Envoy][..]
+    } else {
+        &[Proxy::Gateway]
+    };
     for proxy in proxies {
         for &fault in faults {
             let mut finished = Vec::new();
@@ -91,7 +105,11 @@ fn results(proxy: Proxy, fault: Fault, trials: &[Trial]) -> Vec<BenchResult> {
         // No target: the target may have processed these requests, so proxies must not repeat them.
         count("in-flight", |trial| trial.failed_in_flight),
         // Connections to a suspended gateway are used until the gateway is detected as unreachable.
-        if fault == Fault::GatewaySuspended { later } else { later.with_target(0.0) },
+        if fault == Fault::GatewaySuspended {
+            later
+        } else {
+            later.with_target(0.0)
+        },
     ]);
     results
 }
@@ -109,8 +127,15 @@ mod tests {
             failed_in_flight: 2,
             failed_later: 1,
         };
-        let results = results(Proxy::Envoy, Fault::GatewayKilled, &[trial(100), trial(300)]);
-        let values: Vec<_> = results.iter().map(|result| (result.metric, result.ours, result.met)).collect();
+        let results = results(
+            Proxy::Envoy,
+            Fault::GatewayKilled,
+            &[trial(100), trial(300)],
+        );
+        let values: Vec<_> = results
+            .iter()
+            .map(|result| (result.metric, result.ours, result.met))
+            .collect();
         let expected = [
             ("p50", 100.0, None),
             ("p99", 300.0, Some(false)),
@@ -121,6 +146,9 @@ mod tests {
             ("lost-later", 2.0, Some(false)),
         ];
         assert_eq!(values, expected);
-        assert_eq!(self::results(Proxy::Gateway, Fault::Drained, &[trial(0)]).len(), 3);
+        assert_eq!(
+            self::results(Proxy::Gateway, Fault::Drained, &[trial(0)]).len(),
+            3
+        );
     }
 }

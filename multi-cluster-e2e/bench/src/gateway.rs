@@ -28,7 +28,10 @@ const CLOSE_TIME: Duration = Duration::from_secs(5);
 /// # Errors
 /// If a program cannot start, or a request fails.
 pub async fn measure(rounds: usize, seconds: u64, idle: usize) -> anyhow::Result<Vec<BenchResult>> {
-    ensure!(rounds > 0 && seconds > 0 && idle > 0, "--rounds, --seconds and --idle must be at least 1");
+    ensure!(
+        rounds > 0 && seconds > 0 && idle > 0,
+        "--rounds, --seconds and --idle must be at least 1"
+    );
     let directory = tempfile::tempdir()?;
     let echo = Echo::start().await?;
     let ours = Relay::isthmus(directory.path(), echo.address).await?;
@@ -41,16 +44,32 @@ pub async fn measure(rounds: usize, seconds: u64, idle: usize) -> anyhow::Result
         (Load::Bulk, "bulk", "us/MB"),
     ] {
         results.extend(
-            compare(("gateway", "haproxy"), &ours, theirs.as_ref(), (load, name, unit), rounds, time).await?,
+            compare(
+                ("gateway", "haproxy"),
+                &ours,
+                theirs.as_ref(),
+                (load, name, unit),
+                rounds,
+                time,
+            )
+            .await?,
         );
     }
     let (own, kept) = memory(&ours, idle).await?;
-    let mut result = BenchResult::lower_is_better("gateway", "idle", "memory", "B", own, idle as u64);
+    let mut result =
+        BenchResult::lower_is_better("gateway", "idle", "memory", "B", own, idle as u64);
     if let Some(theirs) = &theirs {
         result = result.compared_with("haproxy", memory(theirs, idle).await?.0);
     }
     results.push(result);
-    results.push(BenchResult::lower_is_better("gateway", "idle", "kept", "B", kept, idle as u64));
+    results.push(BenchResult::lower_is_better(
+        "gateway",
+        "idle",
+        "kept",
+        "B",
+        kept,
+        idle as u64,
+    ));
     drop((ours, theirs));
 
     let ours = pair::isthmus(directory.path(), echo.address).await?;
@@ -61,7 +80,15 @@ pub async fn measure(rounds: usize, seconds: u64, idle: usize) -> anyhow::Result
         (Load::Bulk, "pair bulk", "us/MB"),
     ] {
         results.extend(
-            compare(("gateway", "haproxy"), &ours, theirs.as_ref(), (load, name, unit), rounds, time).await?,
+            compare(
+                ("gateway", "haproxy"),
+                &ours,
+                theirs.as_ref(),
+                (load, name, unit),
+                rounds,
+                time,
+            )
+            .await?,
         );
     }
     let (mut own, mut other) = (Vec::new(), Vec::new());
@@ -71,9 +98,19 @@ pub async fn measure(rounds: usize, seconds: u64, idle: usize) -> anyhow::Result
             other.push(at_once(theirs, idle).await?);
         }
     }
-    let result =
-        BenchResult::lower_is_better("gateway", "pair at once", "time", "ms", median(&own), rounds as u64);
-    results.push(if theirs.is_some() { result.compared_with("haproxy", median(&other)) } else { result });
+    let result = BenchResult::lower_is_better(
+        "gateway",
+        "pair at once",
+        "time",
+        "ms",
+        median(&own),
+        rounds as u64,
+    );
+    results.push(if theirs.is_some() {
+        result.compared_with("haproxy", median(&other))
+    } else {
+        result
+    });
     Ok(results)
 }
 
@@ -97,13 +134,22 @@ pub(crate) async fn compare(
         }
     }
     let samples = rounds as u64;
-    let mut medians = measured.iter().map(|(cpu, rate)| (median(cpu), median(rate)));
+    let mut medians = measured
+        .iter()
+        .map(|(cpu, rate)| (median(cpu), median(rate)));
     let (cpu, rate) = medians.next().unwrap_or((f64::NAN, f64::NAN));
-    let rate_unit = if matches!(load, Load::Bulk) { "MB/s" } else { "1/s" };
+    let rate_unit = if matches!(load, Load::Bulk) {
+        "MB/s"
+    } else {
+        "1/s"
+    };
     let cpu = BenchResult::lower_is_better(benchmark, name, "cpu", unit, cpu, samples);
     let rate = BenchResult::higher_is_better(benchmark, name, "rate", rate_unit, rate, samples);
     Ok(match medians.next() {
-        Some(theirs) => [cpu.compared_with(peer, theirs.0), rate.compared_with(peer, theirs.1)],
+        Some(theirs) => [
+            cpu.compared_with(peer, theirs.0),
+            rate.compared_with(peer, theirs.1),
+        ],
         None => [cpu, rate],
     })
 }
@@ -127,5 +173,8 @@ async fn memory(relay: &Relay, count: usize) -> anyhow::Result<(f64, f64)> {
         drop(connections);
         sleep(CLOSE_TIME).await;
     }
-    Ok(((open - before) / count as f64, (resident() - before) / count as f64))
+    Ok((
+        (open - before) / count as f64,
+        (resident() - before) / count as f64,
+    ))
 }

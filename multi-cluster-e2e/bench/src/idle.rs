@@ -28,7 +28,11 @@ struct Usage {
 /// Runs a lab with three servers and three clusters for this time.
 pub async fn measure(seconds: u64) -> anyhow::Result<Vec<BenchResult>> {
     ensure!(seconds > 0, "--seconds must be at least 1");
-    let lab = Lab::temporary(LabSpec { ports: PortChoice::Random, ..LabSpec::default() }).await?;
+    let lab = Lab::temporary(LabSpec {
+        ports: PortChoice::Random,
+        ..LabSpec::default()
+    })
+    .await?;
     let measured = interruptible(watch(&lab, Duration::from_secs(seconds))).await;
     lab.down().await?;
     let (window, usage_by_kind) = measured?;
@@ -36,8 +40,10 @@ pub async fn measure(seconds: u64) -> anyhow::Result<Vec<BenchResult>> {
     for (kind, usage) in &usage_by_kind {
         let percent = 100.0 * usage.cpu.as_secs_f64() / window.as_secs_f64();
         let megabytes = usage.resident_kib as f64 * 1024.0 / 1e6;
-        let mut cpu = BenchResult::lower_is_better("idle", *kind, "cpu", "%", percent, usage.processes);
-        let mut rss = BenchResult::lower_is_better("idle", *kind, "rss", "MB", megabytes, usage.processes);
+        let mut cpu =
+            BenchResult::lower_is_better("idle", *kind, "cpu", "%", percent, usage.processes);
+        let mut rss =
+            BenchResult::lower_is_better("idle", *kind, "rss", "MB", megabytes, usage.processes);
         if *kind == ALL {
             cpu = cpu.with_target(TARGET_CPU);
             rss = rss.with_target(TARGET_RSS);
@@ -50,7 +56,10 @@ pub async fn measure(seconds: u64) -> anyhow::Result<Vec<BenchResult>> {
 /// The case for all processes together.
 const ALL: &str = "all";
 
-async fn watch(lab: &Lab, window: Duration) -> anyhow::Result<(Duration, BTreeMap<&'static str, Usage>)> {
+async fn watch(
+    lab: &Lab,
+    window: Duration,
+) -> anyhow::Result<(Duration, BTreeMap<&'static str, Usage>)> {
     let before = readings(lab)?;
     let start = Instant::now();
     tokio::time::sleep(window).await;
@@ -58,9 +67,11 @@ async fn watch(lab: &Lab, window: Duration) -> anyhow::Result<(Duration, BTreeMa
     let duration = start.elapsed();
     let mut usage_by_kind: BTreeMap<&'static str, Usage> = BTreeMap::new();
     for (name, (pid, cpu)) in after {
-        let (_, earlier) =
-            before.get(&name).with_context(|| format!("{name} started during the measurement"))?;
-        let resident = resident_kib(pid).with_context(|| format!("{name} exited during the measurement"))?;
+        let (_, earlier) = before
+            .get(&name)
+            .with_context(|| format!("{name} started during the measurement"))?;
+        let resident =
+            resident_kib(pid).with_context(|| format!("{name} exited during the measurement"))?;
         for kind in [kind(&name), ALL] {
             let usage = usage_by_kind.entry(kind).or_default();
             usage.processes += 1;
@@ -73,7 +84,9 @@ async fn watch(lab: &Lab, window: Duration) -> anyhow::Result<(Duration, BTreeMa
 
 fn readings(lab: &Lab) -> anyhow::Result<BTreeMap<String, (u32, Duration)>> {
     let read = |(name, status): (String, Status)| {
-        let pid = status.pid().with_context(|| format!("{name} is not running"))?;
+        let pid = status
+            .pid()
+            .with_context(|| format!("{name} is not running"))?;
         let stat = ProcStat::read(pid).with_context(|| format!("{name} has exited"))?;
         Ok((name, (pid, stat.cpu)))
     };

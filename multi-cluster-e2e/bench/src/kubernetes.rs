@@ -71,15 +71,23 @@ const TARGET_BURST: f64 = 10_000.0;
 /// # Errors
 /// If a program is missing, or the setup fails.
 pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
-    ensure!(options.services > 0 && options.samples > 0, "--services and --samples must be at least 1");
-    ensure!(options.endpoints >= 2 * options.services, "--endpoints must be at least two for each service");
+    ensure!(
+        options.services > 0 && options.samples > 0,
+        "--services and --samples must be at least 1"
+    );
+    ensure!(
+        options.endpoints >= 2 * options.services,
+        "--endpoints must be at least two for each service"
+    );
     let clusterset = Clusterset::start().await?;
     let measured = interruptible(run(&clusterset, options)).await;
     let measured = measured.map_err(|error| clusterset.with_logs(&error));
     clusterset.stop().await?;
     let results = measured?;
     let Some(program) = &options.istiod else {
-        eprintln!("skipped the comparison with istiod; set ISTIOD to the path of a pilot-discovery");
+        eprintln!(
+            "skipped the comparison with istiod; set ISTIOD to the path of a pilot-discovery"
+        );
         return Ok(results);
     };
     let services = services::services(options.services, options.endpoints);
@@ -97,7 +105,9 @@ fn with_peers(results: Vec<BenchResult>, peers: &[(Debounce, Samples)]) -> Vec<B
             _ => 100,
         };
         let compare_with = |(debounce, samples): &(Debounce, Samples)| {
-            result.clone().compared_with(debounce.peer(), samples.percentile_ms(percent))
+            result
+                .clone()
+                .compared_with(debounce.peer(), samples.percentile_ms(percent))
         };
         peers.iter().map(compare_with).collect()
     };
@@ -106,15 +116,26 @@ fn with_peers(results: Vec<BenchResult>, peers: &[(Debounce, Samples)]) -> Vec<B
 
 async fn run(clusterset: &Clusterset, options: &Options) -> anyhow::Result<Vec<BenchResult>> {
     let services = services::services(options.services, options.endpoints);
-    eprintln!("writing {} services with {} endpoints", options.services, options.endpoints);
+    eprintln!(
+        "writing {} services with {} endpoints",
+        options.services, options.endpoints
+    );
     clusterset.export_in_south(&services)?;
     create_services(&clusterset.west_objects, &services).await?;
     let imports = Imports::watch(clusterset.east.client("admin").await?);
     create_exports(clusterset, &services).await?;
-    imports.wait_all_ready(services.iter().map(|service| service.name.as_str()), SETUP_TIMEOUT).await?;
+    imports
+        .wait_all_ready(
+            services.iter().map(|service| service.name.as_str()),
+            SETUP_TIMEOUT,
+        )
+        .await?;
     let envoy = EnvoyView::new(clusterset.envoy_admin(), EndpointCount::Listed)?;
     for service in &services {
-        envoy.wait_applied(service, SETUP_TIMEOUT).await.context("the Envoy of east is incomplete")?;
+        envoy
+            .wait_applied(service, SETUP_TIMEOUT)
+            .await
+            .context("the Envoy of east is incomplete")?;
     }
     clusterset.wait_idle(SETUP_TIMEOUT).await?;
     eprintln!("measuring {} endpoint changes", options.samples);
@@ -140,7 +161,10 @@ pub(crate) async fn create_services(west: &Objects, services: &[Service]) -> any
             anyhow::Ok(())
         }
     };
-    stream::iter(services.iter().map(write)).buffer_unordered(CONCURRENCY).try_collect().await
+    stream::iter(services.iter().map(write))
+        .buffer_unordered(CONCURRENCY)
+        .try_collect()
+        .await
 }
 
 async fn create_exports(clusterset: &Clusterset, services: &[Service]) -> anyhow::Result<()> {
@@ -148,7 +172,10 @@ async fn create_exports(clusterset: &Clusterset, services: &[Service]) -> anyhow
         let (west, object) = (clusterset.west_objects.clone(), service.export());
         async move { west.apply(object).await.map(drop) }
     };
-    stream::iter(services.iter().map(write)).buffer_unordered(CONCURRENCY).try_collect().await
+    stream::iter(services.iter().map(write))
+        .buffer_unordered(CONCURRENCY)
+        .try_collect()
+        .await
 }
 
 async fn measure_endpoints(
@@ -161,7 +188,12 @@ async fn measure_endpoints(
         change_endpoints(&clusterset.west_objects, envoy, &mut services, samples).await?;
     let [p50, p99, max] = percentiles(ENDPOINT_CASE, &apply_times);
     let [write, ..] = percentiles("endpoint-write", &request_times);
-    Ok(vec![p50.with_target(TARGET_ENDPOINT.0), p99.with_target(TARGET_ENDPOINT.1), max, write])
+    Ok(vec![
+        p50.with_target(TARGET_ENDPOINT.0),
+        p99.with_target(TARGET_ENDPOINT.1),
+        max,
+        write,
+    ])
 }
 
 /// Changes one endpoint at a time. Returns the durations of the requests, and the times until the Envoy has applied
@@ -172,14 +204,21 @@ async fn change_endpoints(
     services: &mut [Service],
     samples: usize,
 ) -> anyhow::Result<(Samples, Samples)> {
-    let (mut request_times, mut apply_times, mut timeouts) = (Samples::default(), Samples::default(), 0u32);
+    let (mut request_times, mut apply_times, mut timeouts) =
+        (Samples::default(), Samples::default(), 0u32);
     for index in 0..samples {
         let count = services.len();
         let service = services.get_mut(index % count).context("no services")?;
         service.toggle_endpoint();
         let start = Instant::now();
         let patch = json!({"endpoints": service.endpoints()});
-        west.merge(Kind::ENDPOINT_SLICE, NAMESPACE, &service.slice_name(), patch).await?;
+        west.merge(
+            Kind::ENDPOINT_SLICE,
+            NAMESPACE,
+            &service.slice_name(),
+            patch,
+        )
+        .await?;
         request_times.add(start.elapsed());
         tokio::time::sleep(QUIET_TIME).await;
         let applied = envoy.wait_applied(service, TIMEOUT).await;
@@ -219,8 +258,12 @@ async fn measure_burst(
     create_services(&clusterset.west_objects, &services).await?;
     let start = Instant::now();
     create_exports(clusterset, &services).await?;
-    let last =
-        imports.wait_all_ready(services.iter().map(|service| service.name.as_str()), SETUP_TIMEOUT).await?;
+    let last = imports
+        .wait_all_ready(
+            services.iter().map(|service| service.name.as_str()),
+            SETUP_TIMEOUT,
+        )
+        .await?;
     let duration = last.saturating_duration_since(start);
     let result = BenchResult::lower_is_better(
         "propagation-kubernetes",
@@ -235,13 +278,23 @@ async fn measure_burst(
 
 fn report_timeouts(timeouts: u32) {
     if timeouts > 0 {
-        eprintln!("{timeouts} measurements timed out and count as {} s", TIMEOUT.as_secs());
+        eprintln!(
+            "{timeouts} measurements timed out and count as {} s",
+            TIMEOUT.as_secs()
+        );
     }
 }
 
 fn percentiles(case: &str, samples: &Samples) -> [BenchResult; 3] {
     [("p50", 50), ("p99", 99), ("max", 100)].map(|(metric, percent)| {
         let value = samples.percentile_ms(percent);
-        BenchResult::lower_is_better("propagation-kubernetes", case, metric, "ms", value, samples.count())
+        BenchResult::lower_is_better(
+            "propagation-kubernetes",
+            case,
+            metric,
+            "ms",
+            value,
+            samples.count(),
+        )
     })
 }

@@ -9,8 +9,8 @@ use clap::{Parser, Subcommand, ValueEnum};
 use multi_cluster_e2e_bench::bench_result::BenchResult;
 use multi_cluster_e2e_bench::kubernetes::{self, Options};
 use multi_cluster_e2e_bench::{
-    bench_result, dns, envoy, failover, gateway, idle, machine, node, plan, propagation, raft, scale,
-    sidecars, trust, wan,
+    bench_result, dns, envoy, failover, gateway, idle, machine, node, plan, propagation, raft,
+    scale, sidecars, trust, wan,
 };
 
 /// Many objects are allocated on one thread and freed on another, for which the allocator of glibc takes locks.
@@ -157,7 +157,10 @@ enum Benchmark {
     },
     /// The server that `dns` measures.
     #[command(hide = true)]
-    DnsServer { address: SocketAddr, services: usize },
+    DnsServer {
+        address: SocketAddr,
+        services: usize,
+    },
     /// Replicated writes, compared with etcd on the same disk.
     Raft {
         /// Number of concurrent writers; each number is a case.
@@ -248,45 +251,112 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
         node::isolate()?;
     }
     eprintln!("{}", machine::description());
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()?;
     let results: Vec<BenchResult> = runtime.block_on(async {
         match &arguments.benchmark {
-            Benchmark::Propagation { samples, kubernetes: false, .. } => propagation::measure(*samples).await,
-            &Benchmark::Propagation { samples, services, endpoints, burst, .. } => {
+            Benchmark::Propagation {
+                samples,
+                kubernetes: false,
+                ..
+            } => propagation::measure(*samples).await,
+            &Benchmark::Propagation {
+                samples,
+                services,
+                endpoints,
+                burst,
+                ..
+            } => {
                 let samples = usize::try_from(samples)?;
                 let istiod = std::env::var_os("ISTIOD").map(PathBuf::from);
-                kubernetes::measure(&Options { services, endpoints, samples, burst, istiod }).await
+                kubernetes::measure(&Options {
+                    services,
+                    endpoints,
+                    samples,
+                    burst,
+                    istiod,
+                })
+                .await
             }
-            &Benchmark::Plan { clusters, services, samples } => plan::measure(clusters, services, samples),
-            Benchmark::Failover { geo: Some(parts), .. } => failover::geo::measure(parts).await,
-            Benchmark::Failover { trials, rate, fault, geo: None } => {
-                failover::measure(*trials, *rate, fault).await
-            }
-            Benchmark::Envoy { rounds, requests, baseline } => {
-                envoy::measure(*rounds, *requests, baseline.clone()).await
-            }
-            &Benchmark::Gateway { rounds, seconds, idle } => gateway::measure(rounds, seconds, idle).await,
+            &Benchmark::Plan {
+                clusters,
+                services,
+                samples,
+            } => plan::measure(clusters, services, samples),
+            Benchmark::Failover {
+                geo: Some(parts), ..
+            } => failover::geo::measure(parts).await,
+            Benchmark::Failover {
+                trials,
+                rate,
+                fault,
+                geo: None,
+            } => failover::measure(*trials, *rate, fault).await,
+            Benchmark::Envoy {
+                rounds,
+                requests,
+                baseline,
+            } => envoy::measure(*rounds, *requests, baseline.clone()).await,
+            &Benchmark::Gateway {
+                rounds,
+                seconds,
+                idle,
+            } => gateway::measure(rounds, seconds, idle).await,
             Benchmark::Wan(options) => wan::measure(options).await,
             Benchmark::Node { rounds, ztunnel } => node::measure(*rounds, ztunnel.as_deref()).await,
-            &Benchmark::Dns { rounds, seconds, services } => dns::measure(rounds, seconds, services).await,
+            &Benchmark::Dns {
+                rounds,
+                seconds,
+                services,
+            } => dns::measure(rounds, seconds, services).await,
             &Benchmark::DnsServer { address, services } => {
                 dns::serve(address, services).await.map(|()| Vec::new())
             }
-            Benchmark::Raft { writers, bytes, watchers, seconds } => {
+            Benchmark::Raft {
+                writers,
+                bytes,
+                watchers,
+                seconds,
+            } => {
                 let (writers, time) = (writers.clone(), Duration::from_secs(*seconds));
-                raft::measure(&raft::Options { writers, bytes: *bytes, watchers: *watchers, time }).await
+                raft::measure(&raft::Options {
+                    writers,
+                    bytes: *bytes,
+                    watchers: *watchers,
+                    time,
+                })
+                .await
             }
-            &Benchmark::Scale { clusters, services, endpoints, changes, seconds, scope, calls } => {
-                let options =
-                    scale::Options { clusters, services, endpoints, changes, seconds, scope, calls };
+            &Benchmark::Scale {
+                clusters,
+                services,
+                endpoints,
+                changes,
+                seconds,
+                scope,
+                calls,
+            } => {
+                let options = scale::Options {
+                    clusters,
+                    services,
+                    endpoints,
+                    changes,
+                    seconds,
+                    scope,
+                    calls,
+                };
                 scale::measure(&options).await
             }
             &Benchmark::Replicas { sidecars, services } => {
                 sidecars::replicas::measure(sidecars, services).await
             }
-            &Benchmark::Sidecars { sidecars, services, samples } => {
-                sidecars::measure(sidecars, services, samples).await
-            }
+            &Benchmark::Sidecars {
+                sidecars,
+                services,
+                samples,
+            } => sidecars::measure(sidecars, services, samples).await,
             Benchmark::Trust { samples } => trust::measure(*samples),
             Benchmark::Idle { seconds } => idle::measure(*seconds).await,
         }

@@ -61,9 +61,16 @@ pub async fn measure(rounds: usize, ztunnel: Option<&Path>) -> anyhow::Result<Ve
     Ok(results)
 }
 
-async fn cpu(ca: &Arc<DomainCa>, rounds: usize, ztunnel: Option<&Path>) -> anyhow::Result<Vec<BenchResult>> {
-    let (directory, client, server) =
-        (tempfile::tempdir()?, FakePod::start(CLIENT).await?, FakePod::start(SERVER).await?);
+async fn cpu(
+    ca: &Arc<DomainCa>,
+    rounds: usize,
+    ztunnel: Option<&Path>,
+) -> anyhow::Result<Vec<BenchResult>> {
+    let (directory, client, server) = (
+        tempfile::tempdir()?,
+        FakePod::start(CLIENT).await?,
+        FakePod::start(SERVER).await?,
+    );
     client.link(&server)?;
     let _servers = [server.echo(PORT)?, server.echo(ztunnel::PORT)?];
     let (mut agents, mut ours) = (Vec::new(), Vec::new());
@@ -73,11 +80,17 @@ async fn cpu(ca: &Arc<DomainCa>, rounds: usize, ztunnel: Option<&Path>) -> anyho
         agents.push(agent);
         ours.push(proxy);
     }
-    let theirs =
-        ztunnel.map(|binary| ztunnel::start(binary, directory.path(), [&client, &server])).transpose()?;
+    let theirs = ztunnel
+        .map(|binary| ztunnel::start(binary, directory.path(), [&client, &server]))
+        .transpose()?;
     let measure = async move {
         let relay = |port, programs| {
-            Relay::new(SocketAddr::from((SERVER, port)), b"hello"[..].into(), programs, Vec::new())
+            Relay::new(
+                SocketAddr::from((SERVER, port)),
+                b"hello"[..].into(),
+                programs,
+                Vec::new(),
+            )
         };
         let ours = relay(PORT, ours).await?;
         let theirs = match theirs {
@@ -87,8 +100,15 @@ async fn cpu(ca: &Arc<DomainCa>, rounds: usize, ztunnel: Option<&Path>) -> anyho
         let mut results = Vec::new();
         for load in LOADS {
             results.extend(
-                compare(("node", "ztunnel"), &ours, theirs.as_ref(), load, rounds, Duration::from_secs(3))
-                    .await?,
+                compare(
+                    ("node", "ztunnel"),
+                    &ours,
+                    theirs.as_ref(),
+                    load,
+                    rounds,
+                    Duration::from_secs(3),
+                )
+                .await?,
             );
         }
         Ok(results)
@@ -96,7 +116,10 @@ async fn cpu(ca: &Arc<DomainCa>, rounds: usize, ztunnel: Option<&Path>) -> anyho
     // All sockets of this thread belong to the client.
     let in_pod = move || {
         client.network()?.enter(|| {
-            Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure))
+            Ok(tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?
+                .block_on(measure))
         })?
     };
     tokio::task::spawn_blocking(in_pod).await?
@@ -124,8 +147,22 @@ async fn memory(ca: &Arc<DomainCa>) -> anyhow::Result<Vec<BenchResult>> {
         };
         sleep(SETTLE_TIME).await;
         let files = std::fs::read_dir(format!("/proc/{}/fd", proxy.pid()))?.count();
-        results.push(BenchResult::lower_is_better("node", case, "memory", "MB", proxy.memory() / 1e6, 1));
-        results.push(BenchResult::lower_is_better("node", case, "descriptors", "", files as f64, 1));
+        results.push(BenchResult::lower_is_better(
+            "node",
+            case,
+            "memory",
+            "MB",
+            proxy.memory() / 1e6,
+            1,
+        ));
+        results.push(BenchResult::lower_is_better(
+            "node",
+            case,
+            "descriptors",
+            "",
+            files as f64,
+            1,
+        ));
     }
     Ok(results)
 }

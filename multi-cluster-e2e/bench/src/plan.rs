@@ -22,12 +22,18 @@ const EXPORTERS: usize = 4;
 ///
 /// # Errors
 /// If a number is too small.
-pub fn measure(clusters: usize, services: usize, changes: usize) -> anyhow::Result<Vec<BenchResult>> {
+pub fn measure(
+    clusters: usize,
+    services: usize,
+    changes: usize,
+) -> anyhow::Result<Vec<BenchResult>> {
     ensure!(
         clusters >= EXPORTERS && services > 0 && changes > 0,
         "--clusters must be at least {EXPORTERS}, --services and -n at least 1"
     );
-    let ids: Vec<ClusterId> = (0..clusters).map(|n| format!("c{n}").parse()).collect::<Result<_, _>>()?;
+    let ids: Vec<ClusterId> = (0..clusters)
+        .map(|n| format!("c{n}").parse())
+        .collect::<Result<_, _>>()?;
     let mut view = FederationView::default();
     for id in &ids {
         view.clusters.insert(id.clone(), cluster(id));
@@ -37,8 +43,11 @@ pub fn measure(clusters: usize, services: usize, changes: usize) -> anyhow::Resu
         for id in ids.iter().cycle().skip(number).take(EXPORTERS) {
             put(&mut view, export(id, &service, ExportScope::All, 10)?);
         }
-        let vip = u32::try_from(number).ok().and_then(|number| VipRanges::DEFAULT.nth(number));
-        view.vips.insert(service, vip.context("too many services for the VIP range")?);
+        let vip = u32::try_from(number)
+            .ok()
+            .and_then(|number| VipRanges::DEFAULT.nth(number));
+        view.vips
+            .insert(service, vip.context("too many services for the VIP range")?);
     }
     // The planning cluster exports nothing, because this would add the work for its own exports.
     let cluster: ClusterId = "local".parse()?;
@@ -64,10 +73,19 @@ pub fn measure(clusters: usize, services: usize, changes: usize) -> anyhow::Resu
     for change in 0..changes {
         let service: ServiceId = format!("bench/s{}", change * 7 % services).parse()?;
         let exporters = view.exports.get(&service).context("no such service")?;
-        let mut changed = exporters.values().next().context("the service has no exporter")?.as_ref().clone();
+        let mut changed = exporters
+            .values()
+            .next()
+            .context("the service has no exporter")?
+            .as_ref()
+            .clone();
         // The number of ready endpoints changes, and so does the traffic split.
         let ready = u32::try_from(1 + change % 9)?;
-        changed.localities = vec![Locality { zone: None, ready, total: 10 }];
+        changed.localities = vec![Locality {
+            zone: None,
+            ready,
+            total: 10,
+        }];
         put(&mut view, changed);
         let start = Instant::now();
         let next = planner.plan(&view, &local, &config, &conditions);
@@ -87,13 +105,17 @@ pub fn measure(clusters: usize, services: usize, changes: usize) -> anyhow::Resu
         )
     };
     Ok(vec![
-        result("p50", 50).compared_with("planning everything", millis(full_plan)).with_target(TARGET),
+        result("p50", 50)
+            .compared_with("planning everything", millis(full_plan))
+            .with_target(TARGET),
         result("p99", 99).compared_with("planning everything", millis(full_plan)),
     ])
 }
 
 fn put(view: &mut FederationView, export: Export) {
-    let exporters = view.exports.get_or_insert_with(&export.service, Arc::default);
+    let exporters = view
+        .exports
+        .get_or_insert_with(&export.service, Arc::default);
     Arc::make_mut(exporters).insert(export.cluster.clone(), Arc::new(export));
 }
 

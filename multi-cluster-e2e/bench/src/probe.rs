@@ -35,7 +35,12 @@ pub async fn response_by_name(
 }
 
 /// Time from `start` until `service` responds through the proxy at `address`. `None` after a timeout.
-pub async fn response_at(address: SocketAddr, host: &str, service: &str, start: Instant) -> Option<Duration> {
+pub async fn response_at(
+    address: SocketAddr,
+    host: &str,
+    service: &str,
+    start: Instant,
+) -> Option<Duration> {
     repeat(|| request(address, host, service), start).await
 }
 
@@ -48,16 +53,23 @@ impl AcknowledgedVersions {
     /// Reads the versions from the status of the agent.
     pub async fn get(observer: &Observer, cluster: &LabCluster) -> anyhow::Result<Self> {
         let status = observer.status(cluster.agent_http).await?;
-        let acked = status.pointer("/xds/0/acked").context("no Envoy is connected to the agent")?;
+        let acked = status
+            .pointer("/xds/0/acked")
+            .context("no Envoy is connected to the agent")?;
         let version = |kind: &str| {
             let version = acked.get(kind).and_then(Value::as_str);
-            version.map(str::to_owned).with_context(|| format!("the Envoy has not acknowledged {kind}"))
+            version
+                .map(str::to_owned)
+                .with_context(|| format!("the Envoy has not acknowledged {kind}"))
         };
         Ok(Self([version("cds")?, version("eds")?, version("rds")?]))
     }
 
     fn all_differ(&self, other: &Self) -> bool {
-        self.0.iter().zip(&other.0).all(|(version, other)| version != other)
+        self.0
+            .iter()
+            .zip(&other.0)
+            .all(|(version, other)| version != other)
     }
 
     /// Time from `start` until the Envoy has acknowledged other versions of all types. `None` after a timeout.
@@ -92,7 +104,8 @@ async fn repeat<Fut: Future<Output = Option<()>>>(
 /// Sends one request. Only a complete response with status 200 from `service` counts.
 async fn request(address: SocketAddr, host: &str, service: &str) -> Option<()> {
     let mut stream = TcpStream::connect(address).await.ok()?;
-    let head = format!("GET / HTTP/1.1\r\nhost: {host}:{SERVICE_PORT}\r\nconnection: close\r\n\r\n");
+    let head =
+        format!("GET / HTTP/1.1\r\nhost: {host}:{SERVICE_PORT}\r\nconnection: close\r\n\r\n");
     stream.write_all(head.as_bytes()).await.ok()?;
     let mut stream = stream.take(MAX_RESPONSE);
     let mut bytes = Vec::new();
@@ -100,7 +113,11 @@ async fn request(address: SocketAddr, host: &str, service: &str) -> Option<()> {
     while stream.read_buf(&mut bytes).await.ok()? > 0 {
         let text = String::from_utf8_lossy(&bytes);
         if let Some(responding) = responding_service(&text) {
-            return if responding == service { Some(()) } else { None };
+            return if responding == service {
+                Some(())
+            } else {
+                None
+            };
         }
         if text.contains("\r\n\r\n") && !text.starts_with(SUCCESS) {
             return None;
@@ -128,13 +145,17 @@ mod tests {
     #[test]
     fn only_complete_successful_responses_count() {
         let response = format!("HTTP/1.1 200 OK\r\nx: y\r\n\r\n{BODY}");
-        let chunked =
-            format!("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n46\r\n{BODY}\r\n0\r\n\r\n");
+        let chunked = format!(
+            "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n46\r\n{BODY}\r\n0\r\n\r\n"
+        );
         assert_eq!(responding_service(&response).as_deref(), Some("p1"));
         assert_eq!(responding_service(&chunked).as_deref(), Some("p1"));
-        for invalid in
-            ["", "HTTP/1.1 503 no\r\n\r\n", "HTTP/1.1 200 OK\r\n\r\n", "HTTP/1.1 200 OK\r\n\r\n{\"clu"]
-        {
+        for invalid in [
+            "",
+            "HTTP/1.1 503 no\r\n\r\n",
+            "HTTP/1.1 200 OK\r\n\r\n",
+            "HTTP/1.1 200 OK\r\n\r\n{\"clu",
+        ] {
             assert_eq!(responding_service(invalid), None, "{invalid:?}");
         }
         assert_eq!(responding_service(&response.replace("200", "404")), None);

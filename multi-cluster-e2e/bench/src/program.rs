@@ -40,7 +40,9 @@ impl Program {
 
     /// The CPU time that it has used.
     pub(crate) fn cpu(&self) -> anyhow::Result<Duration> {
-        Ok(ProcStat::read(self.pid()).context("the program has ended")?.cpu)
+        Ok(ProcStat::read(self.pid())
+            .context("the program has ended")?
+            .cpu)
     }
 
     /// Its memory in bytes.
@@ -55,7 +57,9 @@ impl Program {
 
 /// An address that no program uses yet.
 pub(crate) async fn unused_address() -> std::io::Result<SocketAddr> {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?.local_addr()
+    TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+        .await?
+        .local_addr()
 }
 
 /// The median of measurements.

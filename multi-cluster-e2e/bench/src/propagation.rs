@@ -52,12 +52,21 @@ impl Measured {
 pub async fn measure(samples: u32) -> anyhow::Result<Vec<BenchResult>> {
     ensure!(samples > 0, "-n must be at least 1");
     let envoy = Binaries::envoy().is_ok();
-    let lab = Lab::temporary(LabSpec { envoy, ports: PortChoice::Random, ..LabSpec::default() }).await?;
+    let lab = Lab::temporary(LabSpec {
+        envoy,
+        ports: PortChoice::Random,
+        ..LabSpec::default()
+    })
+    .await?;
     let measured = interruptible(run(&lab, samples)).await;
     lab.down().await?;
     let measured = measured?;
     if measured.timeouts > 0 {
-        eprintln!("{} measurements timed out and count as {} s", measured.timeouts, TIMEOUT.as_secs());
+        eprintln!(
+            "{} measurements timed out and count as {} s",
+            measured.timeouts,
+            TIMEOUT.as_secs()
+        );
     }
     let mut results = results("gateway", &measured.gateway);
     if envoy {
@@ -83,14 +92,24 @@ async fn run(lab: &Arc<Lab>, samples: u32) -> anyhow::Result<Measured> {
         // The start of the backend is not part of the measurement.
         let backend_start = Instant::now();
         while tokio::net::TcpStream::connect(address).await.is_err() {
-            ensure!(backend_start.elapsed() < TIMEOUT, "the backend {process} does not listen");
+            ensure!(
+                backend_start.elapsed() < TIMEOUT,
+                "the backend {process} does not listen"
+            );
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        let pod = PodEntry { name: process.clone(), address, ready: true };
+        let pod = PodEntry {
+            name: process.clone(),
+            address,
+            ready: true,
+        };
         let manifest = ServiceManifest::exported(west, &service, pod);
 
         let before = match &east.envoy {
-            Some(envoy) => Some((envoy.outbound, AcknowledgedVersions::get(lab.observer(), east).await?)),
+            Some(envoy) => Some((
+                envoy.outbound,
+                AcknowledgedVersions::get(lab.observer(), east).await?,
+            )),
             None => None,
         };
         let start = Instant::now();
@@ -102,8 +121,10 @@ async fn run(lab: &Arc<Lab>, samples: u32) -> anyhow::Result<Measured> {
                 before.all_replaced(lab.observer(), east, start),
             ))
         };
-        let (gateway, envoy) =
-            tokio::join!(probe::response_by_name(east, &host, &service, start), through_envoy);
+        let (gateway, envoy) = tokio::join!(
+            probe::response_by_name(east, &host, &service, start),
+            through_envoy
+        );
         measured.add_gateway(gateway);
         if let Some((response, acknowledged)) = envoy {
             measured.add_envoy(response, acknowledged);
@@ -118,5 +139,9 @@ fn results(case: &str, samples: &Samples) -> Vec<BenchResult> {
         let value = samples.percentile_ms(percent);
         BenchResult::lower_is_better("propagation", case, metric, "ms", value, samples.count())
     };
-    vec![result("p50", 50), result("p99", 99).with_target(TARGET_P99), result("max", 100)]
+    vec![
+        result("p50", 50),
+        result("p99", 99).with_target(TARGET_P99),
+        result("max", 100),
+    ]
 }

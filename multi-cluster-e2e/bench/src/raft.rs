@@ -61,16 +61,27 @@ const TARGET_FOLLOWER_KILLED: f64 = 2.0;
 /// # Errors
 /// If a program is missing, or a write fails.
 pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
-    ensure!(options.writers.iter().all(|count| *count > 0), "--writers must be at least 1");
+    ensure!(
+        options.writers.iter().all(|count| *count > 0),
+        "--writers must be at least 1"
+    );
     let ours = isthmus::measure(options).await?;
     let theirs = etcd::measure(options).await?;
-    let cases = options.writers.iter().zip(ours.loads.iter().zip(&theirs.loads));
-    let mut results: Vec<BenchResult> =
-        cases.flat_map(|(writers, (ours, theirs))| load_results(*writers, ours, theirs)).collect();
+    let cases = options
+        .writers
+        .iter()
+        .zip(ours.loads.iter().zip(&theirs.loads));
+    let mut results: Vec<BenchResult> = cases
+        .flat_map(|(writers, (ours, theirs))| load_results(*writers, ours, theirs))
+        .collect();
     if let (Some(ours), Some(theirs)) = (&ours.fan_out, &theirs.fan_out) {
         results.extend(fan_out_results(options.watchers, ours, theirs));
     }
-    results.extend(ours.follower_killed.iter().flat_map(follower_killed_results));
+    results.extend(
+        ours.follower_killed
+            .iter()
+            .flat_map(follower_killed_results),
+    );
     Ok(results)
 }
 
@@ -98,22 +109,43 @@ fn follower_killed_results(durations: &FollowerKilled) -> [BenchResult; 3] {
     let case = format!("{} writers", durations.writers);
     let before = durations.before.percentile_ms(99);
     let result = |metric, value, count| {
-        BenchResult::lower_is_better("raft", format!("{case}, a follower dies"), metric, "ms", value, count)
+        BenchResult::lower_is_better(
+            "raft",
+            format!("{case}, a follower dies"),
+            metric,
+            "ms",
+            value,
+            count,
+        )
     };
     [
         result("p99 before", before, durations.before.count()),
-        result("max before", durations.before.percentile_ms(100), durations.before.count()),
-        result("max after", durations.after.percentile_ms(100), durations.after.count())
-            .with_target(TARGET_FOLLOWER_KILLED * before),
+        result(
+            "max before",
+            durations.before.percentile_ms(100),
+            durations.before.count(),
+        ),
+        result(
+            "max after",
+            durations.after.percentile_ms(100),
+            durations.after.count(),
+        )
+        .with_target(TARGET_FOLLOWER_KILLED * before),
     ]
 }
 
 fn load_results(writers: usize, ours: &Load, theirs: &Load) -> Vec<BenchResult> {
     let case = format!("{writers} writers");
-    let add_target =
-        |result: BenchResult| if writers >= TARGET_FROM { result.with_target_ratio(TARGET) } else { result };
+    let add_target = |result: BenchResult| {
+        if writers >= TARGET_FROM {
+            result.with_target_ratio(TARGET)
+        } else {
+            result
+        }
+    };
     let count = ours.samples.count();
-    let rate = BenchResult::higher_is_better("raft", case.clone(), "writes", "1/s", ours.rate(), count);
+    let rate =
+        BenchResult::higher_is_better("raft", case.clone(), "writes", "1/s", ours.rate(), count);
     let latency = |metric, percent| {
         BenchResult::lower_is_better(
             "raft",

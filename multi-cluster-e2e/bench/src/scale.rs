@@ -75,9 +75,18 @@ pub struct Options {
 
 impl Options {
     fn case(&self) -> String {
-        let scope = self.scope.map_or_else(String::new, |scope| format!(" to {scope}"));
-        let calls = if self.calls > 0 { format!(", {} called", self.calls) } else { String::new() };
-        format!("{}x{}x{}{scope}{calls}", self.clusters, self.services, self.endpoints)
+        let scope = self
+            .scope
+            .map_or_else(String::new, |scope| format!(" to {scope}"));
+        let calls = if self.calls > 0 {
+            format!(", {} called", self.calls)
+        } else {
+            String::new()
+        };
+        format!(
+            "{}x{}x{}{scope}{calls}",
+            self.clusters, self.services, self.endpoints
+        )
     }
 
     /// Number of clusters that import each service.
@@ -94,7 +103,10 @@ impl Options {
 pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
     ensure!(options.clusters >= 2, "--clusters must be at least 2");
     ensure!(options.services >= 1, "--services must be at least 1");
-    ensure!(options.changes >= 1 && options.seconds >= 1, "--changes and --seconds must be at least 1");
+    ensure!(
+        options.changes >= 1 && options.seconds >= 1,
+        "--changes and --seconds must be at least 1"
+    );
     ensure!(options.endpoints >= 1, "--endpoints must be at least 1");
     let lab = start_servers().await?;
     let measured = interruptible(run(&lab, options)).await;
@@ -110,7 +122,10 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Vec<BenchResul
     let own_kib = resident_kib(std::process::id()).unwrap_or_default();
 
     let mut fleet = Fleet::join(lab, options).await?;
-    eprintln!("filling the catalog with {} services", options.clusters * options.services);
+    eprintln!(
+        "filling the catalog with {} services",
+        options.clusters * options.services
+    );
     let fill_start = Instant::now();
     fleet.start()?;
     fleet.wait_synced().await?;
@@ -123,23 +138,36 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Vec<BenchResul
     let sync_time = sync_start.elapsed();
     fleet.wait_published().await?;
 
-    eprintln!("making {} changes per second for {} s", options.changes, options.seconds);
+    eprintln!(
+        "making {} changes per second for {} s",
+        options.changes, options.seconds
+    );
     let servers = ServerUsage::watch(lab)?;
     let changes = Arc::new(Changes::default());
     let observers = Observers::start(&fleet, &changes, options);
     let (sent, cpu) = (servers.sent(lab).await?, servers.cpu()?);
-    let own_cpu = ProcStat::read(std::process::id()).map(|stat| stat.cpu).unwrap_or_default();
+    let own_cpu = ProcStat::read(std::process::id())
+        .map(|stat| stat.cpu)
+        .unwrap_or_default();
     let start = Instant::now();
     let (made, changes_time) = changes.make(&fleet, options).await;
     let observed = observers.finish().await?;
     let duration = start.elapsed();
     let percent = |cpu: Duration| 100.0 * cpu.as_secs_f64() / duration.as_secs_f64();
     let cpu = servers.cpu()?.saturating_sub(cpu);
-    let own_cpu = ProcStat::read(std::process::id()).map(|stat| stat.cpu).unwrap_or_default() - own_cpu;
+    let own_cpu = ProcStat::read(std::process::id())
+        .map(|stat| stat.cpu)
+        .unwrap_or_default()
+        - own_cpu;
     let sent = servers.sent(lab).await? - sent;
-    let agents_kib = resident_kib(std::process::id()).unwrap_or_default().saturating_sub(own_kib);
+    let agents_kib = resident_kib(std::process::id())
+        .unwrap_or_default()
+        .saturating_sub(own_kib);
     if observed.missing > 0 {
-        eprintln!("{} changes did not arrive, and count as the time waited for them", observed.missing);
+        eprintln!(
+            "{} changes did not arrive, and count as the time waited for them",
+            observed.missing
+        );
     }
 
     let used = servers.finish();
@@ -148,7 +176,14 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Vec<BenchResul
     let (first, last) = fleet.kill_leader(lab).await?;
 
     let samples = &observed.samples;
-    let percentile = |metric, percent| result(metric, "ms", samples.percentile_ms(percent), samples.count());
+    let percentile = |metric, percent| {
+        result(
+            metric,
+            "ms",
+            samples.percentile_ms(percent),
+            samples.count(),
+        )
+    };
     let deliveries = made.saturating_mul(options.importers() as u64);
     let mut results = vec![
         result("fill", "s", fill_time.as_secs_f64(), count),
@@ -169,18 +204,32 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Vec<BenchResul
     results.push(result("state", "MB", state, 1));
     for (name, used) in used {
         let case = format!("{}, {name}", options.case());
-        let result =
-            |metric, unit, value| BenchResult::lower_is_better("scale", case.clone(), metric, unit, value, 1);
+        let result = |metric, unit, value| {
+            BenchResult::lower_is_better("scale", case.clone(), metric, unit, value, 1)
+        };
         let (factor, constant) = TARGET_DISK;
-        results
-            .push(result("rss", "MB", megabytes(used.max_resident_kib() * 1024)).with_target(TARGET_SERVER));
+        results.push(
+            result("rss", "MB", megabytes(used.max_resident_kib() * 1024))
+                .with_target(TARGET_SERVER),
+        );
         let (max_growth, min_seconds) = TARGET_GROWTH;
         let growth = result("rss-growth", "x", used.growth());
-        results.push(if options.seconds >= min_seconds { growth.with_target(max_growth) } else { growth });
-        results.push(result("disk", "MB", used.max_disk_bytes / 1e6).with_target(factor * state + constant));
+        results.push(if options.seconds >= min_seconds {
+            growth.with_target(max_growth)
+        } else {
+            growth
+        });
+        results.push(
+            result("disk", "MB", used.max_disk_bytes / 1e6).with_target(factor * state + constant),
+        );
     }
     results.extend([
-        result("agent-rss", "MB", megabytes(agents_kib * 1024) / options.clusters as f64, count),
+        result(
+            "agent-rss",
+            "MB",
+            megabytes(agents_kib * 1024) / options.clusters as f64,
+            count,
+        ),
         result("server-cpu", "%", percent(cpu), 3),
         result("agents-cpu", "%", percent(own_cpu), count),
         result("next-commit", "ms", millis(first), 1).with_target(TARGET_COMMIT),

@@ -49,8 +49,15 @@ const TARGET_RESTART: f64 = 10_000.0;
 ///
 /// # Errors
 /// If a program is missing, or the setup fails.
-pub async fn measure(sidecars: usize, services: usize, samples: usize) -> anyhow::Result<Vec<BenchResult>> {
-    ensure!(sidecars > 0 && services > 0 && samples > 0, "--sidecars, --services and -n must be at least 1");
+pub async fn measure(
+    sidecars: usize,
+    services: usize,
+    samples: usize,
+) -> anyhow::Result<Vec<BenchResult>> {
+    ensure!(
+        sidecars > 0 && services > 0 && samples > 0,
+        "--sidecars, --services and -n must be at least 1"
+    );
     let cluster = MeshCluster::start("").await?;
     let measured = interruptible(run(&cluster, sidecars, services, samples)).await;
     let measured = measured.map_err(|error| cluster.with_log(&error));
@@ -75,33 +82,50 @@ async fn run(
     let _tasks: Vec<_> = pods
         .into_iter()
         .enumerate()
-        .map(|(number, pod)| Proxy::new(number, pod, called.clone(), applied.clone()).start(connect.clone()))
+        .map(|(number, pod)| {
+            Proxy::new(number, pod, called.clone(), applied.clone()).start(connect.clone())
+        })
         .collect();
-    changes.wait(Part::Everything, Instant::now()).await.context("connecting the sidecars")?;
+    changes
+        .wait(Part::Everything, Instant::now())
+        .await
+        .context("connecting the sidecars")?;
 
     let before = cluster.cpu(&agent)?;
     eprintln!("measuring {samples} endpoint changes");
     let mut endpoint = Samples::default();
     for index in 0..samples {
         changes.settle().await;
-        let service = services.get_mut(index % called.len()).context("no services")?;
+        let service = services
+            .get_mut(index % called.len())
+            .context("no services")?;
         service.toggle_endpoint();
         let start = Instant::now();
         cluster.update_endpoints(service).await?;
         endpoint.add(changes.wait(Part::Endpoint, start).await?);
     }
     let cpu = (cluster.cpu(&agent)? - before) / u32::try_from(samples)?;
-    eprintln!("writing {} rules, and measuring {samples} changes of them", services.len());
+    eprintln!(
+        "writing {} rules, and measuring {samples} changes of them",
+        services.len()
+    );
     cluster.create_rules(&services).await?;
     let mut rule = Samples::default();
     for index in 0..samples {
         changes.settle().await;
-        let service = services.get(index % services.len()).context("no services")?;
+        let service = services
+            .get(index % services.len())
+            .context("no services")?;
         let start = Instant::now();
-        cluster.set_weight(service, 1 + index / services.len() % 99).await?;
+        cluster
+            .set_weight(service, 1 + index / services.len() % 99)
+            .await?;
         rule.add(changes.wait(Part::Rule, start).await?);
     }
-    eprintln!("writing {} policies, and measuring {samples} changes of one", services.len());
+    eprintln!(
+        "writing {} policies, and measuring {samples} changes of one",
+        services.len()
+    );
     cluster.create_policies(&services).await?;
     let mut policy = Samples::default();
     for index in 0..samples {
@@ -160,7 +184,10 @@ impl Changes {
 
     /// Waits until there are no more changes.
     async fn settle(&mut self) {
-        while tokio::time::timeout(PAUSE, self.applied.recv()).await.is_ok() {}
+        while tokio::time::timeout(PAUSE, self.applied.recv())
+            .await
+            .is_ok()
+        {}
     }
 
     /// Waits until all sidecars have acknowledged a change of this part. Returns the time since `start`.
@@ -178,7 +205,11 @@ impl Changes {
         let mut waiting: BTreeSet<usize> = sidecars.collect();
         let all = async {
             loop {
-                let applied = self.applied.recv().await.context("all sidecars have stopped")?;
+                let applied = self
+                    .applied
+                    .recv()
+                    .await
+                    .context("all sidecars have stopped")?;
                 if applied.part == part && waiting.remove(&applied.sidecar) && waiting.is_empty() {
                     return Ok(applied.at.saturating_duration_since(start));
                 }

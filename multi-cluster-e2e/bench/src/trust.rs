@@ -26,7 +26,8 @@ pub fn measure(count: u32) -> anyhow::Result<Vec<BenchResult>> {
     let issued = per_second("issue", &ours, &rcgen, "rcgen").with_target(TARGET_ISSUED);
     let configs = handshake::Configs::new()?;
     let (ours, rustls) = compare(count, || configs.isthmus(), || configs.rustls())?;
-    let handshake = micros("handshake", &ours, &rustls, "rustls").with_target_ratio(TARGET_HANDSHAKE);
+    let handshake =
+        micros("handshake", &ours, &rustls, "rustls").with_target_ratio(TARGET_HANDSHAKE);
     Ok(vec![issued, handshake])
 }
 
@@ -45,20 +46,32 @@ fn compare(
         our_times.push(measure(&ours)?);
         their_times.push(measure(&theirs)?);
     }
-    Ok((our_times.into_iter().collect(), their_times.into_iter().collect()))
+    Ok((
+        our_times.into_iter().collect(),
+        their_times.into_iter().collect(),
+    ))
 }
 
 fn median(samples: &Samples) -> f64 {
-    samples.percentile(50).map_or(f64::NAN, |median| median.as_secs_f64())
+    samples
+        .percentile(50)
+        .map_or(f64::NAN, |median| median.as_secs_f64())
 }
 
 fn per_second(case: &str, ours: &Samples, theirs: &Samples, peer: &str) -> BenchResult {
-    let result =
-        BenchResult::higher_is_better("trust", case, "rate", "1/s", 1.0 / median(ours), ours.count());
+    let result = BenchResult::higher_is_better(
+        "trust",
+        case,
+        "rate",
+        "1/s",
+        1.0 / median(ours),
+        ours.count(),
+    );
     result.compared_with(peer, 1.0 / median(theirs))
 }
 
 fn micros(case: &str, ours: &Samples, theirs: &Samples, peer: &str) -> BenchResult {
-    let result = BenchResult::lower_is_better("trust", case, "p50", "us", 1e6 * median(ours), ours.count());
+    let result =
+        BenchResult::lower_is_better("trust", case, "p50", "us", 1e6 * median(ours), ours.count());
     result.compared_with(peer, 1e6 * median(theirs))
 }

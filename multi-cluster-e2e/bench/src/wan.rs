@@ -66,7 +66,11 @@ type Paths = [(&'static str, SocketAddr); 3];
 /// # Errors
 /// Without root or Envoy, or if a request fails.
 pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
-    let cases = if options.case.is_empty() { Case::value_variants() } else { &options.case };
+    let cases = if options.case.is_empty() {
+        Case::value_variants()
+    } else {
+        &options.case
+    };
     if cfg!(debug_assertions) {
         eprintln!("the results of `wan` are still valid if isthmus-gateway is a release build");
     }
@@ -77,7 +81,9 @@ pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
     for case in cases {
         let quality = Quality {
             round_trip: options.round_trip,
-            loss: options.loss.map_or_else(|| case.default_loss().parse(), Ok)?,
+            loss: options
+                .loss
+                .map_or_else(|| case.default_loss().parse(), Ok)?,
             bandwidth: Some(options.bandwidth),
             ..Quality::default()
         };
@@ -88,7 +94,10 @@ pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
             ..LabSpec::default()
         };
         results.extend(
-            in_lab(spec, async |_, server, paths| compare(*case, server, paths, options).await).await?,
+            in_lab(spec, async |_, server, paths| {
+                compare(*case, server, paths, options).await
+            })
+            .await?,
         );
     }
     Ok(results)
@@ -100,8 +109,13 @@ async fn in_lab(
     benchmark: impl AsyncFnOnce(&Lab, &Server, &Paths) -> anyhow::Result<Vec<BenchResult>>,
 ) -> anyhow::Result<Vec<BenchResult>> {
     // The emulator has the same queue on all kernels.
-    let spec =
-        LabSpec { servers: 1, envoy: true, links: LinkMode::Emulator, ports: PortChoice::Random, ..spec };
+    let spec = LabSpec {
+        servers: 1,
+        envoy: true,
+        links: LinkMode::Emulator,
+        ports: PortChoice::Random,
+        ..spec
+    };
     let lab = interruptible(Lab::temporary(spec)).await?;
     let measured = interruptible(async {
         let server = Server::start(lab.cluster("west")?.gateway.ip()).await?;
@@ -124,7 +138,10 @@ async fn compare(
 ) -> anyhow::Result<Vec<BenchResult>> {
     let runs = paths.iter().map(async |(path, address)| {
         let measured = case.measure(*address, server, options).await;
-        anyhow::Ok((*path, measured.with_context(|| format!("{} failed on the path {path}", case.name()))?))
+        anyhow::Ok((
+            *path,
+            measured.with_context(|| format!("{} failed on the path {path}", case.name()))?,
+        ))
     });
     let mut measured = Vec::new();
     if case.loads_link() {
@@ -137,24 +154,50 @@ async fn compare(
         measured = try_join_all(runs).await?;
     }
     let ((_, direct), proxied) = measured.split_first().context("no path was measured")?;
-    Ok(proxied.iter().map(|(path, ours)| case.result(path, ours, direct)).collect())
+    Ok(proxied
+        .iter()
+        .map(|(path, ours)| case.result(path, ours, direct))
+        .collect())
 }
 
 /// Exports the server from west.
 async fn export(lab: &Lab, server: SocketAddr) -> anyhow::Result<Paths> {
     let west = lab.cluster("west")?;
-    let pod = PodEntry { name: format!("{SERVICE}-1"), address: server, ready: true };
+    let pod = PodEntry {
+        name: format!("{SERVICE}-1"),
+        address: server,
+        ready: true,
+    };
     lab.save_manifest("west", &ServiceManifest::exported(west, SERVICE, pod))?;
-    let envoy = lab.cluster("east")?.envoy.as_ref().context("east has no Envoy")?.outbound;
-    let last = lab.topology().clusters.last().context("the lab has no clusters")?;
+    let envoy = lab
+        .cluster("east")?
+        .envoy
+        .as_ref()
+        .context("east has no Envoy")?
+        .outbound;
+    let last = lab
+        .topology()
+        .clusters
+        .last()
+        .context("the lab has no clusters")?;
     let direct = SocketAddr::new(last.advertised_address().ip(), server.port());
     let call_all = async || {
-        let vip = lab.dig("east", HOST, "A").await?.addresses().first().copied();
+        let vip = lab
+            .dig("east", HOST, "A")
+            .await?
+            .addresses()
+            .first()
+            .copied();
         let vip = SocketAddr::new(vip.context("the service has no address")?, SERVICE_PORT);
         let paths = [("direct", direct), ("envoy", envoy), ("gateways", vip)];
-        try_join_all(paths.map(async |(_, address)| Client::connect(address).await?.get(0).await)).await?;
+        try_join_all(paths.map(async |(_, address)| Client::connect(address).await?.get(0).await))
+            .await?;
         Ok(paths)
     };
     let check = || async { Ok(Condition::from_result(call_all().await)) };
-    Ok(wait_until("the service to respond on all paths", READY_TIMEOUT, check).await?.0)
+    Ok(
+        wait_until("the service to respond on all paths", READY_TIMEOUT, check)
+            .await?
+            .0,
+    )
 }

@@ -7,13 +7,27 @@ use multi_cluster_e2e_lab::wan::{LinkMode, check_nat_support};
 use serde_json::Value;
 
 fn run(args: &[&str]) -> anyhow::Result<()> {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_isthmus-bench")).args(args).args(["-o", "json"]).output()?;
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.success() && !stderr.contains("timed out"), "{args:?}: {stderr}");
-    let results: Vec<Value> = stdout.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
+    let output = Command::new(env!("CARGO_BIN_EXE_isthmus-bench"))
+        .args(args)
+        .args(["-o", "json"])
+        .output()?;
+    let (stdout, stderr) = (
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
+    );
+    ensure!(
+        output.status.success() && !stderr.contains("timed out"),
+        "{args:?}: {stderr}"
+    );
+    let results: Vec<Value> = stdout
+        .lines()
+        .map(serde_json::from_str)
+        .collect::<Result<_, _>>()?;
     let has_samples = |result: &Value| result.get("samples").and_then(Value::as_u64) > Some(0);
-    ensure!(!results.is_empty() && results.iter().all(has_samples), "{args:?}: {stdout}");
+    ensure!(
+        !results.is_empty() && results.iter().all(has_samples),
+        "{args:?}: {stdout}"
+    );
     Ok(())
 }
 
@@ -24,7 +38,18 @@ fn propagation() -> anyhow::Result<()> {
 
 #[test]
 fn propagation_on_kubernetes() -> anyhow::Result<()> {
-    run(&["propagation", "--kubernetes", "-n", "2", "--services", "2", "--endpoints", "6", "--burst", "2"])
+    run(&[
+        "propagation",
+        "--kubernetes",
+        "-n",
+        "2",
+        "--services",
+        "2",
+        "--endpoints",
+        "6",
+        "--burst",
+        "2",
+    ])
 }
 
 #[test]
@@ -44,7 +69,15 @@ fn envoy() -> anyhow::Result<()> {
 
 #[test]
 fn raft() -> anyhow::Result<()> {
-    run(&["raft", "--writers", "2", "--watchers", "0", "--seconds", "1"])
+    run(&[
+        "raft",
+        "--writers",
+        "2",
+        "--watchers",
+        "0",
+        "--seconds",
+        "1",
+    ])
 }
 
 #[test]
@@ -96,7 +129,13 @@ fn wan() -> anyhow::Result<()> {
         eprintln!("skipped: links with real packets need root");
         return Ok(());
     }
-    run(&["wan", "--case=upload,mixed", "--round-trip=2ms", "--bandwidth=20mbit", "--seconds=1"])
+    run(&[
+        "wan",
+        "--case=upload,mixed",
+        "--round-trip=2ms",
+        "--bandwidth=20mbit",
+        "--seconds=1",
+    ])
 }
 
 #[test]
@@ -106,5 +145,12 @@ fn wan_relays() -> anyhow::Result<()> {
         eprintln!("skipped: real NAT needs root and nft");
         return Ok(());
     }
-    run(&["wan", "--relays", "--clusters=2,3", "--round-trip=2ms", "--bandwidth=20mbit", "--seconds=1"])
+    run(&[
+        "wan",
+        "--relays",
+        "--clusters=2,3",
+        "--round-trip=2ms",
+        "--bandwidth=20mbit",
+        "--seconds=1",
+    ])
 }

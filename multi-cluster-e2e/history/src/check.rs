@@ -46,7 +46,10 @@ pub fn check(history: &History) -> Report {
     violations.extend(scopes::violations(&writes, &observations));
     violations.extend(stable_vips::violations(&observations));
     violations.extend(convergence::violations(history));
-    Report { counts: count(history, &writes, &observations), violations }
+    Report {
+        counts: count(history, &writes, &observations),
+        violations,
+    }
 }
 
 fn count(history: &History, writes: &Writes, observations: &Observations) -> Counts {
@@ -66,7 +69,11 @@ fn count(history: &History, writes: &Writes, observations: &Observations) -> Cou
         acknowledged: all().filter(|write| write.acknowledged.is_some()).count(),
         refused: all().filter(|write| write.refused).count(),
         watch_events: history.events.iter().filter(watched).count(),
-        points: observations.watchers.iter().map(|watcher| watcher.points.len()).sum(),
+        points: observations
+            .watchers
+            .iter()
+            .map(|watcher| watcher.points.len())
+            .sum(),
         snapshots: observations.snapshots,
     }
 }
@@ -80,8 +87,14 @@ mod tests {
     fn correct_history_has_no_violations() {
         let report = check(&correct_history());
         assert_eq!(report.violations, []);
-        let expected =
-            Counts { proposed: 5, acknowledged: 4, refused: 1, watch_events: 16, points: 6, snapshots: 2 };
+        let expected = Counts {
+            proposed: 5,
+            acknowledged: 4,
+            refused: 1,
+            watch_events: 16,
+            points: 6,
+            snapshots: 2,
+        };
         assert_eq!(report.counts, expected);
     }
 }

@@ -35,8 +35,15 @@ impl History {
     /// Parses the output of [`Self::to_lines`], ignoring empty lines.
     pub fn from_lines(text: &str) -> Result<Self, InvalidLine> {
         let mut events = Vec::new();
-        for (at, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
-            let event = serde_json::from_str(line).map_err(|source| InvalidLine { line: at + 1, source })?;
+        for (at, line) in text
+            .lines()
+            .enumerate()
+            .filter(|(_, line)| !line.trim().is_empty())
+        {
+            let event = serde_json::from_str(line).map_err(|source| InvalidLine {
+                line: at + 1,
+                source,
+            })?;
             events.push(event);
         }
         Ok(Self { events })
@@ -45,7 +52,9 @@ impl History {
 
 impl FromIterator<Event> for History {
     fn from_iter<I: IntoIterator<Item = Event>>(events: I) -> Self {
-        Self { events: events.into_iter().collect() }
+        Self {
+            events: events.into_iter().collect(),
+        }
     }
 }
 
@@ -57,12 +66,18 @@ mod tests {
     #[test]
     fn history_survives_serialization() {
         let history = correct_history();
-        assert_eq!(History::from_lines(&history.to_lines().unwrap()).unwrap(), history);
+        assert_eq!(
+            History::from_lines(&history.to_lines().unwrap()).unwrap(),
+            history
+        );
     }
 
     #[test]
     fn invalid_line_is_reported_by_number() {
-        let text = format!("{}\n{{\"event\":\"guess\"}}\n", correct_history().to_lines().unwrap());
+        let text = format!(
+            "{}\n{{\"event\":\"guess\"}}\n",
+            correct_history().to_lines().unwrap()
+        );
         let line = correct_history().events.len() + 2;
         assert_eq!(History::from_lines(&text).unwrap_err().line, line);
     }

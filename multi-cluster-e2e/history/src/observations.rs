@@ -38,7 +38,10 @@ pub struct WatcherObservations {
 
 impl WatcherObservations {
     /// What the watcher saw in `slot` at each point.
-    pub fn of<'a>(&'a self, slot: &Slot) -> impl Iterator<Item = (&'a Point, Option<WriteId>)> + 'a {
+    pub fn of<'a>(
+        &'a self,
+        slot: &Slot,
+    ) -> impl Iterator<Item = (&'a Point, Option<WriteId>)> + 'a {
         let runs = self.runs.get(slot).map(Vec::as_slice).unwrap_or_default();
         let ends = self.ends.get(slot).map(Vec::as_slice).unwrap_or_default();
         let (mut runs, mut ends) = (runs.iter().peekable(), ends.iter().peekable());
@@ -100,12 +103,21 @@ impl Observations {
         let mut violations = Vec::new();
         let mut streams: BTreeMap<WatcherName, Stream> = BTreeMap::new();
         for (at, event) in history.events.iter().enumerate() {
-            if let Event::Connected { watcher, viewer, server } = event {
-                let stream = streams.entry(watcher.clone()).or_insert_with(|| Stream::new(watcher, viewer));
+            if let Event::Connected {
+                watcher,
+                viewer,
+                server,
+            } = event
+            {
+                let stream = streams
+                    .entry(watcher.clone())
+                    .or_insert_with(|| Stream::new(watcher, viewer));
                 stream.connect(server);
                 continue;
             }
-            let Some(watcher) = watcher_of(event) else { continue };
+            let Some(watcher) = watcher_of(event) else {
+                continue;
+            };
             let Some(stream) = streams.get_mut(watcher) else {
                 violations.push(Violation::InvalidStream {
                     watcher: watcher.clone(),
@@ -124,7 +136,10 @@ impl Observations {
             }
             observations.snapshots += usize::from(matches!(event, Event::SnapshotBegan { .. }));
             if let Err(problem) = stream.take(at, event) {
-                violations.push(Violation::InvalidStream { watcher: watcher.clone(), problem });
+                violations.push(Violation::InvalidStream {
+                    watcher: watcher.clone(),
+                    problem,
+                });
             }
         }
         observations.watchers = streams.into_values().map(|stream| stream.seen).collect();
@@ -153,7 +168,13 @@ impl Stream {
             ends: BTreeMap::new(),
         };
         let (published, next) = (View::default(), View::default());
-        Self { seen, server: String::new(), published, next, in_snapshot: false }
+        Self {
+            seen,
+            server: String::new(),
+            published,
+            next,
+            in_snapshot: false,
+        }
     }
 
     fn connect(&mut self, server: &str) {
@@ -168,17 +189,29 @@ impl Stream {
                 self.next = View::default();
                 self.in_snapshot = true;
             }
-            Event::Upserted { item: WatchedItem::Export { slot, write }, .. } => {
+            Event::Upserted {
+                item: WatchedItem::Export { slot, write },
+                ..
+            } => {
                 self.next.exports.insert(slot.clone(), *write);
             }
-            Event::Upserted { item: WatchedItem::Vip { service, vip }, .. } => {
+            Event::Upserted {
+                item: WatchedItem::Vip { service, vip },
+                ..
+            } => {
                 self.next.vips.insert(service.clone(), *vip);
             }
             Event::Removed { .. } if self.in_snapshot => return Err("a removal inside a snapshot"),
-            Event::Removed { key: WatchedKey::Export(slot), .. } => {
+            Event::Removed {
+                key: WatchedKey::Export(slot),
+                ..
+            } => {
                 self.next.exports.remove(slot);
             }
-            Event::Removed { key: WatchedKey::Vip(service), .. } => {
+            Event::Removed {
+                key: WatchedKey::Vip(service),
+                ..
+            } => {
                 self.next.vips.remove(service);
             }
             Event::SnapshotEnded { revision, .. } => {
@@ -187,7 +220,9 @@ impl Stream {
                 }
                 self.point(at, *revision);
             }
-            Event::Progressed { .. } if self.in_snapshot => return Err("progress inside a snapshot"),
+            Event::Progressed { .. } if self.in_snapshot => {
+                return Err("progress inside a snapshot");
+            }
             Event::Progressed { revision, .. } => self.point(at, *revision),
             _ => {}
         }
@@ -201,20 +236,41 @@ impl Stream {
             if let Some(write) = write
                 && self.published.exports.get(slot) != Some(&Some(*write))
             {
-                self.seen.runs.entry(slot.clone()).or_default().push((number, *write));
+                self.seen
+                    .runs
+                    .entry(slot.clone())
+                    .or_default()
+                    .push((number, *write));
             }
         }
-        for slot in self.published.exports.keys().filter(|slot| !self.next.exports.contains_key(*slot)) {
+        for slot in self
+            .published
+            .exports
+            .keys()
+            .filter(|slot| !self.next.exports.contains_key(*slot))
+        {
             self.seen.ends.entry(slot.clone()).or_default().push(number);
         }
-        let exported: BTreeSet<&ServiceId> = self.next.exports.keys().map(|slot| &slot.service).collect();
-        let without_vip = exported.iter().filter(|service| !self.next.vips.contains_key(**service)).copied();
+        let exported: BTreeSet<&ServiceId> =
+            self.next.exports.keys().map(|slot| &slot.service).collect();
+        let without_vip = exported
+            .iter()
+            .filter(|service| !self.next.vips.contains_key(**service))
+            .copied();
         // Operators see all VIPs, including those without an export.
         let is_cluster = matches!(self.seen.viewer, Viewer::Cluster(_));
-        let without_export =
-            self.next.vips.keys().filter(|service| is_cluster && !exported.contains(service));
+        let without_export = self
+            .next
+            .vips
+            .keys()
+            .filter(|service| is_cluster && !exported.contains(service));
         let unmatched_vips = without_vip.chain(without_export).cloned().collect();
-        self.seen.points.push(Point { at, revision, server: self.server.clone(), unmatched_vips });
+        self.seen.points.push(Point {
+            at,
+            revision,
+            server: self.server.clone(),
+            unmatched_vips,
+        });
         self.published = self.next.clone();
     }
 }
@@ -225,19 +281,35 @@ mod tests {
     use crate::testing::{began, connect, ended, progress, removed, saw, slot};
 
     fn problems(events: Vec<Event>) -> Vec<String> {
-        Observations::of(&History { events }).1.iter().map(ToString::to_string).collect()
+        Observations::of(&History { events })
+            .1
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     #[test]
     fn unexpected_message_is_a_violation() {
         let cases = [
             (vec![progress("east", 1)], "an event before it connected"),
-            (vec![connect("east", 1), ended("east", 1)], "the end of a snapshot that did not begin"),
-            (vec![connect("east", 1), began("east"), progress("east", 1)], "progress inside a snapshot"),
-            (vec![connect("east", 1), began("east"), removed("east", "a")], "a removal inside a snapshot"),
+            (
+                vec![connect("east", 1), ended("east", 1)],
+                "the end of a snapshot that did not begin",
+            ),
+            (
+                vec![connect("east", 1), began("east"), progress("east", 1)],
+                "progress inside a snapshot",
+            ),
+            (
+                vec![connect("east", 1), began("east"), removed("east", "a")],
+                "a removal inside a snapshot",
+            ),
         ];
         for (events, expected) in cases {
-            assert_eq!(problems(events), [format!("watcher east received {expected}")]);
+            assert_eq!(
+                problems(events),
+                [format!("watcher east received {expected}")]
+            );
         }
     }
 
@@ -255,8 +327,13 @@ mod tests {
         ];
         let (observations, violations) = Observations::of(&History { events });
         assert!(violations.is_empty(), "{violations:?}");
-        let seen: Vec<_> =
-            observations.watchers[0].of(&slot("a")).map(|(point, write)| (point.revision.0, write)).collect();
-        assert_eq!(seen, [(5, Some(WriteId(1))), (6, Some(WriteId(1))), (7, None)]);
+        let seen: Vec<_> = observations.watchers[0]
+            .of(&slot("a"))
+            .map(|(point, write)| (point.revision.0, write))
+            .collect();
+        assert_eq!(
+            seen,
+            [(5, Some(WriteId(1))), (6, Some(WriteId(1))), (7, None)]
+        );
     }
 }

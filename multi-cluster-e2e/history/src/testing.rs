@@ -8,7 +8,10 @@ use crate::event::{Event, Slot, Viewer, WatchedItem, WatchedKey, WatcherName, Wr
 use crate::history::History;
 
 pub(crate) fn service(name: &str) -> ServiceId {
-    ServiceId { namespace: "demo".parse().unwrap(), name: name.parse().unwrap() }
+    ServiceId {
+        namespace: "demo".parse().unwrap(),
+        name: name.parse().unwrap(),
+    }
 }
 
 pub(crate) fn cluster(name: &str) -> ClusterId {
@@ -16,7 +19,10 @@ pub(crate) fn cluster(name: &str) -> ClusterId {
 }
 
 pub(crate) fn slot(name: &str) -> Slot {
-    Slot { service: service(name), cluster: cluster("west") }
+    Slot {
+        service: service(name),
+        cluster: cluster("west"),
+    }
 }
 
 fn watcher(name: &str) -> WatcherName {
@@ -24,29 +30,54 @@ fn watcher(name: &str) -> WatcherName {
 }
 
 pub(crate) fn put(write: u64, name: &str) -> Event {
-    let kind = WriteKind::Put { scope: ExportScope::All };
-    Event::Proposed { write: WriteId(write), slot: slot(name), kind }
+    let kind = WriteKind::Put {
+        scope: ExportScope::All,
+    };
+    Event::Proposed {
+        write: WriteId(write),
+        slot: slot(name),
+        kind,
+    }
 }
 
 pub(crate) fn put_for(write: u64, name: &str, viewer: &str) -> Event {
-    let kind = WriteKind::Put { scope: ExportScope::Clusters([cluster(viewer)].into()) };
-    Event::Proposed { write: WriteId(write), slot: slot(name), kind }
+    let kind = WriteKind::Put {
+        scope: ExportScope::Clusters([cluster(viewer)].into()),
+    };
+    Event::Proposed {
+        write: WriteId(write),
+        slot: slot(name),
+        kind,
+    }
 }
 
 pub(crate) fn remove(write: u64, name: &str) -> Event {
-    Event::Proposed { write: WriteId(write), slot: slot(name), kind: WriteKind::Remove }
+    Event::Proposed {
+        write: WriteId(write),
+        slot: slot(name),
+        kind: WriteKind::Remove,
+    }
 }
 
 pub(crate) fn ack(write: u64, revision: u64) -> Event {
-    Event::Acknowledged { write: WriteId(write), revision: Some(Revision(revision)) }
+    Event::Acknowledged {
+        write: WriteId(write),
+        revision: Some(Revision(revision)),
+    }
 }
 
 pub(crate) fn ack_somewhere(write: u64) -> Event {
-    Event::Acknowledged { write: WriteId(write), revision: None }
+    Event::Acknowledged {
+        write: WriteId(write),
+        revision: None,
+    }
 }
 
 pub(crate) fn refused(write: u64) -> Event {
-    Event::Refused { write: WriteId(write), reason: "held_by_another".to_owned() }
+    Event::Refused {
+        write: WriteId(write),
+        reason: "held_by_another".to_owned(),
+    }
 }
 
 /// Connects the watcher `operator`, or a watcher of the cluster `name`.
@@ -55,41 +86,76 @@ pub(crate) fn connect(name: &str, server: u64) -> Event {
         "operator" => Viewer::Operator,
         name => Viewer::Cluster(cluster(name)),
     };
-    Event::Connected { watcher: watcher(name), viewer, server: format!("server {server}") }
+    Event::Connected {
+        watcher: watcher(name),
+        viewer,
+        server: format!("server {server}"),
+    }
 }
 
 pub(crate) fn began(name: &str) -> Event {
-    Event::SnapshotBegan { watcher: watcher(name) }
+    Event::SnapshotBegan {
+        watcher: watcher(name),
+    }
 }
 
 pub(crate) fn ended(name: &str, revision: u64) -> Event {
-    Event::SnapshotEnded { watcher: watcher(name), revision: Revision(revision) }
+    Event::SnapshotEnded {
+        watcher: watcher(name),
+        revision: Revision(revision),
+    }
 }
 
 pub(crate) fn saw(name: &str, write: u64, slot_name: &str) -> Event {
-    let item = WatchedItem::Export { slot: slot(slot_name), write: Some(WriteId(write)) };
-    Event::Upserted { watcher: watcher(name), item }
+    let item = WatchedItem::Export {
+        slot: slot(slot_name),
+        write: Some(WriteId(write)),
+    };
+    Event::Upserted {
+        watcher: watcher(name),
+        item,
+    }
 }
 
 pub(crate) fn saw_vip(name: &str, service_name: &str, last: u8) -> Event {
-    let vip = Vip { v4: [240, 240, 0, last].into(), v6: u128::from(last).into() };
-    Event::Upserted { watcher: watcher(name), item: WatchedItem::Vip { service: service(service_name), vip } }
+    let vip = Vip {
+        v4: [240, 240, 0, last].into(),
+        v6: u128::from(last).into(),
+    };
+    Event::Upserted {
+        watcher: watcher(name),
+        item: WatchedItem::Vip {
+            service: service(service_name),
+            vip,
+        },
+    }
 }
 
 pub(crate) fn removed(name: &str, slot_name: &str) -> Event {
-    Event::Removed { watcher: watcher(name), key: WatchedKey::Export(slot(slot_name)) }
+    Event::Removed {
+        watcher: watcher(name),
+        key: WatchedKey::Export(slot(slot_name)),
+    }
 }
 
 pub(crate) fn vip_removed(name: &str, service_name: &str) -> Event {
-    Event::Removed { watcher: watcher(name), key: WatchedKey::Vip(service(service_name)) }
+    Event::Removed {
+        watcher: watcher(name),
+        key: WatchedKey::Vip(service(service_name)),
+    }
 }
 
 pub(crate) fn progress(name: &str, revision: u64) -> Event {
-    Event::Progressed { watcher: watcher(name), revision: Revision(revision) }
+    Event::Progressed {
+        watcher: watcher(name),
+        revision: Revision(revision),
+    }
 }
 
 pub(crate) fn settled(names: &[&str]) -> Event {
-    Event::Settled { watchers: names.iter().map(|name| watcher(name)).collect() }
+    Event::Settled {
+        watchers: names.iter().map(|name| watcher(name)).collect(),
+    }
 }
 
 /// A correct history with all kinds of events.
@@ -125,7 +191,9 @@ pub(crate) fn correct_history() -> History {
         saw("operator", 3, "secret"),
         ended("operator", 12),
         settled(&["east", "operator"]),
-        Event::Note { text: "round 1 is complete".to_owned() },
+        Event::Note {
+            text: "round 1 is complete".to_owned(),
+        },
     ];
     History { events }
 }

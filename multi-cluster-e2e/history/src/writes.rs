@@ -42,9 +42,17 @@ impl Writes {
         let mut latest = Revision(0);
         for (at, event) in history.events.iter().enumerate() {
             match event {
-                Event::Proposed { write: id, slot, kind } => {
+                Event::Proposed {
+                    write: id,
+                    slot,
+                    kind,
+                } => {
                     let of_slot = writes.by_slot.entry(slot.clone()).or_default();
-                    if writes.index.insert(*id, (slot.clone(), of_slot.len())).is_some() {
+                    if writes
+                        .index
+                        .insert(*id, (slot.clone(), of_slot.len()))
+                        .is_some()
+                    {
                         violations.push(Violation::ProposedTwice { write: *id });
                     }
                     of_slot.push(Write {
@@ -56,12 +64,16 @@ impl Writes {
                         refused: false,
                     });
                 }
-                Event::Acknowledged { write: id, revision } => {
+                Event::Acknowledged {
+                    write: id,
+                    revision,
+                } => {
                     latest = latest.max(revision.unwrap_or_default());
                     match writes.get_mut(*id) {
                         Some(write) => {
                             if write.refused {
-                                violations.push(Violation::BothRefusedAndAcknowledged { write: *id });
+                                violations
+                                    .push(Violation::BothRefusedAndAcknowledged { write: *id });
                             }
                             write.acknowledged.get_or_insert((at, *revision));
                         }
@@ -106,7 +118,11 @@ mod tests {
     use crate::testing::{ack, put, refused};
 
     fn violations(events: Vec<Event>) -> Vec<String> {
-        Writes::of(&History { events }).1.iter().map(ToString::to_string).collect()
+        Writes::of(&History { events })
+            .1
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     #[test]
@@ -123,7 +139,13 @@ mod tests {
 
     #[test]
     fn invalid_events_are_violations() {
-        assert_eq!(violations(vec![ack(1, 5)]), ["write 1 was answered and never proposed"]);
-        assert_eq!(violations(vec![put(1, "a"), put(1, "b")]), ["write 1 was proposed twice"]);
+        assert_eq!(
+            violations(vec![ack(1, 5)]),
+            ["write 1 was answered and never proposed"]
+        );
+        assert_eq!(
+            violations(vec![put(1, "a"), put(1, "b")]),
+            ["write 1 was proposed twice"]
+        );
     }
 }

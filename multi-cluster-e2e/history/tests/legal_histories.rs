@@ -77,7 +77,10 @@ fn slot(number: usize) -> Slot {
         namespace: "demo".parse().unwrap(),
         name: SERVICES[number % SERVICES.len()].parse().unwrap(),
     };
-    Slot { service, cluster: OWNERS[number / SERVICES.len()].parse().unwrap() }
+    Slot {
+        service,
+        cluster: OWNERS[number / SERVICES.len()].parse().unwrap(),
+    }
 }
 
 fn watcher(number: usize) -> (WatcherName, Viewer) {
@@ -89,13 +92,23 @@ fn watcher(number: usize) -> (WatcherName, Viewer) {
 }
 
 fn vip(service: &ServiceId) -> Vip {
-    let last = if service.name.as_str() == "echo" { 1 } else { 2 };
-    Vip { v4: [240, 240, 0, last].into(), v6: u128::from(last).into() }
+    let last = if service.name.as_str() == "echo" {
+        1
+    } else {
+        2
+    };
+    Vip {
+        v4: [240, 240, 0, last].into(),
+        v6: u128::from(last).into(),
+    }
 }
 
 impl Model {
     fn run(steps: &[Step]) -> Self {
-        let mut model = Self { log: vec![Contents::new()], ..Self::default() };
+        let mut model = Self {
+            log: vec![Contents::new()],
+            ..Self::default()
+        };
         for number in 0..VIEWERS.len() {
             model.connect(number, true);
         }
@@ -111,7 +124,9 @@ impl Model {
         }
         let watchers = (0..VIEWERS.len()).map(|number| watcher(number).0).collect();
         self.events.push(Event::Settled { watchers });
-        History { events: self.events }
+        History {
+            events: self.events,
+        }
     }
 
     fn now(&self) -> u64 {
@@ -126,16 +141,27 @@ impl Model {
                 let east: ClusterId = "east".parse().unwrap();
                 let kind = match kind {
                     0 => WriteKind::Remove,
-                    1 => WriteKind::Put { scope: ExportScope::All },
-                    _ => WriteKind::Put { scope: ExportScope::Clusters([east].into()) },
+                    1 => WriteKind::Put {
+                        scope: ExportScope::All,
+                    },
+                    _ => WriteKind::Put {
+                        scope: ExportScope::Clusters([east].into()),
+                    },
                 };
-                self.events.push(Event::Proposed { write, slot: slot(number), kind: kind.clone() });
+                self.events.push(Event::Proposed {
+                    write,
+                    slot: slot(number),
+                    kind: kind.clone(),
+                });
                 self.pending.entry(number).or_default().push((write, kind));
             }
             Step::Apply { slot } => {
                 self.apply(slot);
             }
-            Step::Commit { slot, revision_known } => {
+            Step::Commit {
+                slot,
+                revision_known,
+            } => {
                 if let Some((write, kind)) = self.apply(slot) {
                     let revision = revision_known.then_some(Revision(self.now()));
                     self.events.push(Event::Acknowledged { write, revision });
@@ -173,7 +199,10 @@ impl Model {
     fn commit_alone(&mut self, slot: usize) {
         self.pending.remove(&slot);
         self.step(&Step::Propose { slot, kind: 1 });
-        self.step(&Step::Commit { slot, revision_known: true });
+        self.step(&Step::Commit {
+            slot,
+            revision_known: true,
+        });
     }
 
     fn take(&mut self, slot: usize) -> Option<(WriteId, WriteKind)> {
@@ -200,23 +229,36 @@ impl Model {
     fn view(&self, number: usize, revision: u64) -> BTreeMap<Slot, WriteId> {
         let viewer = watcher(number).1;
         let visible = |(slot, (write, kind)): (&Slot, &(WriteId, WriteKind))| {
-            kind.shows(&slot.cluster, &viewer).then(|| (slot.clone(), *write))
+            kind.shows(&slot.cluster, &viewer)
+                .then(|| (slot.clone(), *write))
         };
-        self.log[revision as usize].iter().filter_map(visible).collect()
+        self.log[revision as usize]
+            .iter()
+            .filter_map(visible)
+            .collect()
     }
 
     fn connect(&mut self, number: usize, snapshot: bool) {
         let (name, viewer) = watcher(number);
         let server = format!("server {}", self.events.len() % 3 + 1);
-        self.events.push(Event::Connected { watcher: name.clone(), viewer, server });
+        self.events.push(Event::Connected {
+            watcher: name.clone(),
+            viewer,
+            server,
+        });
         if !snapshot {
             return;
         }
         let now = self.now();
         self.cursors.insert(number, now);
-        self.events.push(Event::SnapshotBegan { watcher: name.clone() });
+        self.events.push(Event::SnapshotBegan {
+            watcher: name.clone(),
+        });
         self.send(number, &BTreeMap::new(), &self.view(number, now));
-        self.events.push(Event::SnapshotEnded { watcher: name, revision: Revision(now) });
+        self.events.push(Event::SnapshotEnded {
+            watcher: name,
+            revision: Revision(now),
+        });
     }
 
     fn watch(&mut self, number: usize, by: u64) {
@@ -225,26 +267,61 @@ impl Model {
         self.cursors.insert(number, to);
         self.send(number, &self.view(number, from), &self.view(number, to));
         let (watcher, _) = watcher(number);
-        self.events.push(Event::Progressed { watcher, revision: Revision(to) });
+        self.events.push(Event::Progressed {
+            watcher,
+            revision: Revision(to),
+        });
     }
 
-    fn send(&mut self, number: usize, from: &BTreeMap<Slot, WriteId>, to: &BTreeMap<Slot, WriteId>) {
+    fn send(
+        &mut self,
+        number: usize,
+        from: &BTreeMap<Slot, WriteId>,
+        to: &BTreeMap<Slot, WriteId>,
+    ) {
         let (name, _) = watcher(number);
         let services = |view: &BTreeMap<Slot, WriteId>| -> BTreeSet<ServiceId> {
             view.keys().map(|slot| slot.service.clone()).collect()
         };
-        let exports = to.iter().filter(|(slot, write)| from.get(slot) != Some(write));
-        let exports =
-            exports.map(|(slot, write)| WatchedItem::Export { slot: slot.clone(), write: Some(*write) });
-        let new_services = services(to).difference(&services(from)).cloned().collect::<Vec<_>>();
-        let new_vips =
-            new_services.into_iter().map(|service| WatchedItem::Vip { vip: vip(&service), service });
+        let exports = to
+            .iter()
+            .filter(|(slot, write)| from.get(slot) != Some(write));
+        let exports = exports.map(|(slot, write)| WatchedItem::Export {
+            slot: slot.clone(),
+            write: Some(*write),
+        });
+        let new_services = services(to)
+            .difference(&services(from))
+            .cloned()
+            .collect::<Vec<_>>();
+        let new_vips = new_services.into_iter().map(|service| WatchedItem::Vip {
+            vip: vip(&service),
+            service,
+        });
         let pieces = new_vips.chain(exports);
-        let upserts: Vec<_> = pieces.map(|item| Event::Upserted { watcher: name.clone(), item }).collect();
-        let removed = from.keys().filter(|slot| !to.contains_key(*slot)).cloned().map(WatchedKey::Export);
-        let vips = services(from).difference(&services(to)).cloned().map(WatchedKey::Vip).collect::<Vec<_>>();
-        let removals: Vec<_> =
-            removed.chain(vips).map(|item| Event::Removed { watcher: name.clone(), key: item }).collect();
+        let upserts: Vec<_> = pieces
+            .map(|item| Event::Upserted {
+                watcher: name.clone(),
+                item,
+            })
+            .collect();
+        let removed = from
+            .keys()
+            .filter(|slot| !to.contains_key(*slot))
+            .cloned()
+            .map(WatchedKey::Export);
+        let vips = services(from)
+            .difference(&services(to))
+            .cloned()
+            .map(WatchedKey::Vip)
+            .collect::<Vec<_>>();
+        let removals: Vec<_> = removed
+            .chain(vips)
+            .map(|item| Event::Removed {
+                watcher: name.clone(),
+                key: item,
+            })
+            .collect();
         self.events.extend(upserts);
         self.events.extend(removals);
     }
@@ -252,9 +329,15 @@ impl Model {
 
 /// Removes an acknowledged write that all watchers should see. Returns whether the check must notice.
 fn lose_one(model: &mut Model) -> bool {
-    let Some((number, (write, _))) = model.committed.clone().into_iter().find(|(number, (write, kind))| {
-        matches!(kind, WriteKind::Put { .. }) && model.last[number].0 == *write
-    }) else {
+    let Some((number, (write, _))) =
+        model
+            .committed
+            .clone()
+            .into_iter()
+            .find(|(number, (write, kind))| {
+                matches!(kind, WriteKind::Put { .. }) && model.last[number].0 == *write
+            })
+    else {
         return false;
     };
     let mut without = model.log[model.log.len() - 1].clone();

@@ -38,8 +38,7 @@ const ENABLED_CONTROLLERS: &str = "namespace-controller,garbage-collector-contro
 /// A documentation address (RFC 5737), because the API server refuses to advertise a loopback address. It is not
 /// published.
 const ADVERTISED_ADDRESS: &str = "192.0.2.1";
-const AUDIT_POLICY: &str =
-    "apiVersion: audit.k8s.io/v1\nkind: Policy\nomitStages: [RequestReceived]\nrules: [{level: Metadata}]\n";
+const AUDIT_POLICY: &str = "apiVersion: audit.k8s.io/v1\nkind: Policy\nomitStages: [RequestReceived]\nrules: [{level: Metadata}]\n";
 
 /// A running API server. Stop it with [`ApiServer::stop`]. If it is dropped or the test is killed, the reaper kills
 /// its processes and removes its directory.
@@ -71,14 +70,29 @@ impl ApiServer {
         certificates::create(dir.path(), ip)?;
         let ca = std::fs::read_to_string(dir.path().join("ca.crt"))?;
         let mut ports = Ports::new(PortChoice::Random);
-        let (clients, peers, address) = (ports.pick(ip, 0)?, ports.pick(ip, 0)?, ports.pick(ip, 0)?);
-        let this = Self { supervisor, dir, _block: block, address, ca };
+        let (clients, peers, address) =
+            (ports.pick(ip, 0)?, ports.pick(ip, 0)?, ports.pick(ip, 0)?);
+        let this = Self {
+            supervisor,
+            dir,
+            _block: block,
+            address,
+            ca,
+        };
         this.write_users(&options)?;
         this.launch(&binaries, ETCD, &etcd_args(this.path(), clients, peers))?;
-        this.launch(&binaries, API, &api_args(this.path(), clients, address, options.audit))?;
+        this.launch(
+            &binaries,
+            API,
+            &api_args(this.path(), clients, address, options.audit),
+        )?;
         this.wait_ready().await?;
         if options.controller_manager {
-            this.launch(&binaries, CONTROLLERS, &controller_args(&this.kubeconfig(ADMIN)?, this.path()))?;
+            this.launch(
+                &binaries,
+                CONTROLLERS,
+                &controller_args(&this.kubeconfig(ADMIN)?, this.path()),
+            )?;
             this.wait_for_controllers().await?;
         }
         Ok(this)
@@ -123,7 +137,8 @@ impl ApiServer {
     /// If the kubeconfig is invalid. The client does not connect yet.
     pub async fn client(&self, user: &str) -> anyhow::Result<kube::Client> {
         let file = Kubeconfig::from_yaml(&self.kubeconfig_text(user, &self.ca))?;
-        let config = kube::Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await?;
+        let config =
+            kube::Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await?;
         Ok(kube::Client::try_from(config)?)
     }
 
@@ -202,7 +217,11 @@ impl ApiServer {
     /// # Errors
     /// See [`Self::audit`].
     pub fn audit_writes(&self, since: &AuditMark) -> anyhow::Result<Vec<AuditEvent>> {
-        Ok(self.audit(since)?.into_iter().filter(AuditEvent::is_write).collect())
+        Ok(self
+            .audit(since)?
+            .into_iter()
+            .filter(AuditEvent::is_write)
+            .collect())
     }
 
     fn audit_log(&self) -> PathBuf {
@@ -218,8 +237,14 @@ impl ApiServer {
     }
 
     fn write_users(&self, options: &Options) -> anyhow::Result<()> {
-        let admin = User { name: ADMIN.to_owned(), groups: vec!["system:masters".to_owned()] };
-        let tokens: String = std::iter::once(&admin).chain(&options.users).map(User::csv).collect();
+        let admin = User {
+            name: ADMIN.to_owned(),
+            groups: vec!["system:masters".to_owned()],
+        };
+        let tokens: String = std::iter::once(&admin)
+            .chain(&options.users)
+            .map(User::csv)
+            .collect();
         write_secret(&self.path().join("tokens.csv"), &tokens)?;
         write_secret(&self.path().join("audit-policy.yaml"), AUDIT_POLICY)
     }
@@ -228,7 +253,12 @@ impl ApiServer {
         let args = args.iter().map(OsString::from).collect();
         let program = binaries.program(name);
         self.supervisor
-            .launch(ProcessSpec { name: name.to_owned(), program, args, log: self.log(name) })
+            .launch(ProcessSpec {
+                name: name.to_owned(),
+                program,
+                args,
+                log: self.log(name),
+            })
             .map(drop)
     }
 
@@ -242,11 +272,17 @@ impl ApiServer {
             }
             let request = http::Request::get("/readyz").body(Vec::new())?;
             let response = client.request_text(request).await;
-            Ok(Condition::from_result(response.map(drop).context("/readyz does not return 200")))
+            Ok(Condition::from_result(
+                response.map(drop).context("/readyz does not return 200"),
+            ))
         };
         match wait_until("the API server to be ready", READY_TIMEOUT, poll).await {
             Ok(_) => Ok(()),
-            Err(error) => Err(anyhow!("{error:#}\n{}\n{}", self.log_tail(ETCD), self.log_tail(API))),
+            Err(error) => Err(anyhow!(
+                "{error:#}\n{}\n{}",
+                self.log_tail(ETCD),
+                self.log_tail(API)
+            )),
         }
     }
 
@@ -254,23 +290,38 @@ impl ApiServer {
     async fn wait_for_controllers(&self) -> anyhow::Result<()> {
         let objects = self.objects().await?;
         let poll = || async {
-            let found = objects.get(Kind::SERVICE_ACCOUNT, "default", "default").await?;
+            let found = objects
+                .get(Kind::SERVICE_ACCOUNT, "default", "default")
+                .await?;
             Ok(found.map_or_else(
                 || Condition::NotMet("no default service account".to_owned()),
                 |_| Condition::Met(()),
             ))
         };
-        let waited =
-            wait_until("the controllers to create the default service account", READY_TIMEOUT, poll).await;
-        waited.map(drop).map_err(|error| anyhow!("{error:#}\n{}", self.log_tail(CONTROLLERS)))
+        let waited = wait_until(
+            "the controllers to create the default service account",
+            READY_TIMEOUT,
+            poll,
+        )
+        .await;
+        waited
+            .map(drop)
+            .map_err(|error| anyhow!("{error:#}\n{}", self.log_tail(CONTROLLERS)))
     }
 
     fn log_tail(&self, name: &str) -> String {
-        format!("last log lines of {name}:\n{}", log_tail(&self.log(name), LOG_LINES))
+        format!(
+            "last log lines of {name}:\n{}",
+            log_tail(&self.log(name), LOG_LINES)
+        )
     }
 
     fn signal(&self, name: &str, signal: Signal) -> anyhow::Result<()> {
-        let pid = self.supervisor.status(name)?.pid().with_context(|| format!("{name} does not run"))?;
+        let pid = self
+            .supervisor
+            .status(name)?
+            .pid()
+            .with_context(|| format!("{name} does not run"))?;
         // The pid cannot be reused before the signal: this process reaps it, and no test stops and freezes at the
         // same time.
         kill(Pid::from_raw(pid.try_into()?), signal)
@@ -321,7 +372,10 @@ fn api_args(dir: &Path, etcd: SocketAddr, address: SocketAddr, audit: bool) -> V
 fn controller_args(kubeconfig: &Path, dir: &Path) -> Vec<String> {
     vec![
         format!("--kubeconfig={}", kubeconfig.display()),
-        format!("--service-account-private-key-file={}", dir.join("sa.key").display()),
+        format!(
+            "--service-account-private-key-file={}",
+            dir.join("sa.key").display()
+        ),
         format!("--root-ca-file={}", dir.join("ca.crt").display()),
         format!("--controllers={ENABLED_CONTROLLERS}"),
         "--leader-elect=false".to_owned(),

@@ -76,13 +76,19 @@ impl AuditEvent {
 
     /// Reviews of tokens and of access are created, but not stored.
     fn is_review(&self) -> bool {
-        self.object_ref.as_ref().is_some_and(|object| object.resource.ends_with("reviews"))
+        self.object_ref
+            .as_ref()
+            .is_some_and(|object| object.resource.ends_with("reviews"))
     }
 
     /// One line, such as `patch serviceimports/status demo/echo 200`.
     pub fn brief(&self) -> String {
         let object = self.object_ref.clone().unwrap_or_default();
-        let slash = if object.subresource.is_empty() { "" } else { "/" };
+        let slash = if object.subresource.is_empty() {
+            ""
+        } else {
+            "/"
+        };
         let code = self.response_status.map_or(0, |status| status.code);
         format!(
             "{} {}{slash}{} {}/{} {code}",
@@ -94,24 +100,38 @@ impl AuditEvent {
 /// The present end of the log.
 pub(crate) fn mark(log: &Path) -> anyhow::Result<AuditMark> {
     let text = std::fs::read(log).with_context(|| {
-        format!("cannot read the audit log {}: start the API server with `audit: true`", log.display())
+        format!(
+            "cannot read the audit log {}: start the API server with `audit: true`",
+            log.display()
+        )
     })?;
     // A partial last line belongs to the events after the mark.
-    let bytes = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
+    let bytes = text
+        .iter()
+        .rposition(|byte| *byte == b'\n')
+        .map_or(0, |last| last + 1);
     Ok(AuditMark { bytes })
 }
 
 /// The events after `since`, without a partial last line.
 pub(crate) fn since(log: &Path, since: &AuditMark) -> anyhow::Result<Vec<AuditEvent>> {
     let text = std::fs::read(log).with_context(|| {
-        format!("cannot read the audit log {}: start the API server with `audit: true`", log.display())
+        format!(
+            "cannot read the audit log {}: start the API server with `audit: true`",
+            log.display()
+        )
     })?;
-    let text = text.get(since.bytes..).context("the audit log is shorter than the mark")?;
+    let text = text
+        .get(since.bytes..)
+        .context("the audit log is shorter than the mark")?;
     events(&String::from_utf8_lossy(text))
 }
 
 fn events(text: &str) -> anyhow::Result<Vec<AuditEvent>> {
-    let whole = text.rfind('\n').and_then(|last| text.get(..last)).unwrap_or_default();
+    let whole = text
+        .rfind('\n')
+        .and_then(|last| text.get(..last))
+        .unwrap_or_default();
     let parse = |line: &str| {
         serde_json::from_str(line).with_context(|| format!("cannot parse the audit event: {line}"))
     };
@@ -137,7 +157,9 @@ mod tests {
     #[test]
     fn only_stored_changes_are_writes() {
         let is_write = |verb: &str, resource: &str| {
-            let line = PATCH.replace("\"patch\"", &format!("\"{verb}\"")).replace("serviceimports", resource);
+            let line = PATCH
+                .replace("\"patch\"", &format!("\"{verb}\""))
+                .replace("serviceimports", resource);
             events(&format!("{line}\n")).unwrap().remove(0).is_write()
         };
         assert!(

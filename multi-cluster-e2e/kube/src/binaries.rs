@@ -20,7 +20,10 @@ impl Binaries {
         let dir = cache::path("ISTHMUS_KUBERNETES", "kubernetes");
         for program in ["etcd", "kube-apiserver", "kube-controller-manager"] {
             if !dir.join(program).is_file() {
-                bail!("{program} is missing in {}: run deploy/setup/kubernetes.sh", dir.display());
+                bail!(
+                    "{program} is missing in {}: run deploy/setup/kubernetes.sh",
+                    dir.display()
+                );
             }
         }
         Ok(Self { dir })

@@ -26,7 +26,9 @@ pub fn create(dir: &Path, address: IpAddr) -> anyhow::Result<()> {
     params.subject_alt_names.push(SanType::IpAddress(address));
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     params.use_authority_key_identifier_extension = true;
-    let certificate = params.signed_by(&key, &issuer).context("cannot sign the API server's certificate")?;
+    let certificate = params
+        .signed_by(&key, &issuer)
+        .context("cannot sign the API server's certificate")?;
     write_secret(&dir.join("ca.crt"), &ca)?;
     write_secret(&dir.join("tls.crt"), &certificate.pem())?;
     write_secret(&dir.join("tls.key"), &key.serialize_pem())?;
@@ -46,7 +48,9 @@ pub fn untrusted_ca() -> anyhow::Result<String> {
 fn create_ca() -> anyhow::Result<(String, Issuer<'static, KeyPair>)> {
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::default();
-    params.distinguished_name.push(DnType::CommonName, "kubernetes-ca");
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "kubernetes-ca");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let pem = params.self_signed(&key)?.pem();

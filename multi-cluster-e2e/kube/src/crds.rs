@@ -18,7 +18,8 @@ const ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(30);
 /// If there are none.
 pub fn ours() -> anyhow::Result<Vec<PathBuf>> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/crds");
-    let listing = std::fs::read_dir(&dir).with_context(|| format!("{} contains no CRDs", dir.display()))?;
+    let listing =
+        std::fs::read_dir(&dir).with_context(|| format!("{} contains no CRDs", dir.display()))?;
     let mut found = Vec::new();
     for entry in listing {
         let path = entry?.path();
@@ -36,8 +37,10 @@ pub fn ours() -> anyhow::Result<Vec<PathBuf>> {
 /// # Errors
 /// If the file cannot be read or is not a single YAML document.
 pub fn read(path: &Path) -> anyhow::Result<Value> {
-    let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-    serde_saphyr::from_str(&text).with_context(|| format!("{} is not a single YAML document", path.display()))
+    let text =
+        std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    serde_saphyr::from_str(&text)
+        .with_context(|| format!("{} is not a single YAML document", path.display()))
 }
 
 /// Installs the CRDs in `files` and waits until they are served.
@@ -55,15 +58,22 @@ pub(crate) async fn install(objects: &Objects, files: &[PathBuf]) -> anyhow::Res
 /// # Errors
 /// If the API server refuses it or does not serve it in time.
 pub async fn install_one(objects: &Objects, crd: Value) -> anyhow::Result<()> {
-    let name =
-        crd.pointer("/metadata/name").and_then(Value::as_str).context("the CRD has no name")?.to_owned();
+    let name = crd
+        .pointer("/metadata/name")
+        .and_then(Value::as_str)
+        .context("the CRD has no name")?
+        .to_owned();
     objects.apply(crd).await?;
     let poll = || async {
         let found = objects.get(Kind::CRD, "", &name).await?.unwrap_or_default();
-        let conditions =
-            found.pointer("/status/conditions").and_then(Value::as_array).cloned().unwrap_or_default();
+        let conditions = found
+            .pointer("/status/conditions")
+            .and_then(Value::as_array)
+            .cloned()
+            .unwrap_or_default();
         let established = conditions.iter().any(|condition| {
-            let is = |key: &str, value: &str| condition.get(key).and_then(Value::as_str) == Some(value);
+            let is =
+                |key: &str, value: &str| condition.get(key).and_then(Value::as_str) == Some(value);
             is("type", "Established") && is("status", "True")
         });
         Ok(if established {
@@ -72,5 +82,11 @@ pub async fn install_one(objects: &Objects, crd: Value) -> anyhow::Result<()> {
             Condition::NotMet(format!("conditions {conditions:?}"))
         })
     };
-    wait_until(&format!("the CRD {name} to be established"), ESTABLISHED_TIMEOUT, poll).await.map(drop)
+    wait_until(
+        &format!("the CRD {name} to be established"),
+        ESTABLISHED_TIMEOUT,
+        poll,
+    )
+    .await
+    .map(drop)
 }

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use k8s_openapi::api::core::v1::ServiceAccount;
-use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
+use kube::api::{
+    ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams,
+};
 use kube::core::GroupVersionKind;
 use kube::{Api, Client};
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
@@ -49,7 +51,11 @@ impl Kind {
 
     /// Another kind. Its plural must be regular. The core group is `""`.
     pub const fn new(group: &'static str, version: &'static str, kind: &'static str) -> Self {
-        Self { group, version, kind }
+        Self {
+            group,
+            version,
+            kind,
+        }
     }
 
     fn resource(self) -> ApiResource {
@@ -80,7 +86,13 @@ impl Objects {
     /// # Errors
     /// If the object has no kind or name, or the API server refuses it.
     pub async fn apply(&self, object: Value) -> anyhow::Result<Value> {
-        let text = |path: &str| object.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned();
+        let text = |path: &str| {
+            object
+                .pointer(path)
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .to_owned()
+        };
         let (api_version, kind) = (text("/apiVersion"), text("/kind"));
         let (namespace, name) = (text("/metadata/namespace"), text("/metadata/name"));
         let (group, version) = api_version.split_once('/').unwrap_or(("", &api_version));
@@ -115,9 +127,15 @@ impl Objects {
     ///
     /// # Errors
     /// If the API server does not answer or refuses.
-    pub async fn get(&self, kind: Kind, namespace: &str, name: &str) -> anyhow::Result<Option<Value>> {
+    pub async fn get(
+        &self,
+        kind: Kind,
+        namespace: &str,
+        name: &str,
+    ) -> anyhow::Result<Option<Value>> {
         let found = self.api(&kind.resource(), namespace).get_opt(name).await;
-        let found = found.with_context(|| format!("cannot read {} {namespace}/{name}", kind.kind))?;
+        let found =
+            found.with_context(|| format!("cannot read {} {namespace}/{name}", kind.kind))?;
         found.map(to_value).transpose()
     }
 
@@ -126,8 +144,16 @@ impl Objects {
     ///
     /// # Errors
     /// If the API server does not answer or refuses.
-    pub async fn list(&self, kind: Kind, namespace: &str, labels: &str) -> anyhow::Result<Vec<Value>> {
-        let found = self.api(&kind.resource(), namespace).list(&ListParams::default().labels(labels)).await;
+    pub async fn list(
+        &self,
+        kind: Kind,
+        namespace: &str,
+        labels: &str,
+    ) -> anyhow::Result<Vec<Value>> {
+        let found = self
+            .api(&kind.resource(), namespace)
+            .list(&ListParams::default().labels(labels))
+            .await;
         let found = found.with_context(|| format!("cannot list {} in {namespace:?}", kind.kind))?;
         found.items.into_iter().map(to_value).collect()
     }
@@ -137,12 +163,15 @@ impl Objects {
     /// # Errors
     /// If the API server does not answer or refuses.
     pub async fn delete(&self, kind: Kind, namespace: &str, name: &str) -> anyhow::Result<()> {
-        match self.api(&kind.resource(), namespace).delete(name, &DeleteParams::background()).await {
+        match self
+            .api(&kind.resource(), namespace)
+            .delete(name, &DeleteParams::background())
+            .await
+        {
             Ok(_) => Ok(()),
             Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-            Err(error) => {
-                Err(error).with_context(|| format!("cannot delete {} {namespace}/{name}", kind.kind))
-            }
+            Err(error) => Err(error)
+                .with_context(|| format!("cannot delete {} {namespace}/{name}", kind.kind)),
         }
     }
 
@@ -158,8 +187,10 @@ impl Objects {
         status: &Value,
     ) -> anyhow::Result<()> {
         let patch = Patch::Merge(json!({"status": status}));
-        let patched =
-            self.api(&kind.resource(), namespace).patch_status(name, &PatchParams::default(), &patch).await;
+        let patched = self
+            .api(&kind.resource(), namespace)
+            .patch_status(name, &PatchParams::default(), &patch)
+            .await;
         patched
             .map(drop)
             .with_context(|| format!("cannot set the status of {} {namespace}/{name}", kind.kind))
@@ -182,10 +213,15 @@ impl Objects {
         }});
         let request = serde_json::from_value(request)?;
         let accounts: Api<ServiceAccount> = Api::namespaced(self.client.clone(), namespace);
-        let created = accounts.create_token_request(account, &PostParams::default(), &request).await;
-        let created =
-            created.with_context(|| format!("cannot create a token for the pod {namespace}/{pod}"))?;
-        created.status.and_then(|status| status.token).context("the API server returned no token")
+        let created = accounts
+            .create_token_request(account, &PostParams::default(), &request)
+            .await;
+        let created = created
+            .with_context(|| format!("cannot create a token for the pod {namespace}/{pod}"))?;
+        created
+            .status
+            .and_then(|status| status.token)
+            .context("the API server returned no token")
     }
 
     /// Creates a namespace.
@@ -218,15 +254,27 @@ impl Objects {
                 Err(error) => Condition::NotMet(format!("{error:#}")),
             })
         };
-        Ok(wait_until(&format!("{} {namespace}/{name}", kind.kind), timeout, poll).await?.0)
+        Ok(
+            wait_until(&format!("{} {namespace}/{name}", kind.kind), timeout, poll)
+                .await?
+                .0,
+        )
     }
 
     /// Waits until an object does not exist.
     ///
     /// # Errors
     /// If that does not happen in time. The error contains the object's last state.
-    pub async fn wait_deleted(&self, kind: Kind, key: (&str, &str), timeout: Duration) -> anyhow::Result<()> {
-        self.wait_until(kind, key, timeout, |found| if found.is_none() { Some(()) } else { None }).await
+    pub async fn wait_deleted(
+        &self,
+        kind: Kind,
+        key: (&str, &str),
+        timeout: Duration,
+    ) -> anyhow::Result<()> {
+        self.wait_until(kind, key, timeout, |found| {
+            if found.is_none() { Some(()) } else { None }
+        })
+        .await
     }
 
     fn api(&self, resource: &ApiResource, namespace: &str) -> Api<DynamicObject> {

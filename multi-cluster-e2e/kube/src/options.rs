@@ -18,13 +18,20 @@ pub struct Options {
 impl Options {
     /// With controllers and an audit log: like a cluster without nodes and pods.
     pub fn cluster() -> Self {
-        Self { controller_manager: true, audit: true, users: Vec::new() }
+        Self {
+            controller_manager: true,
+            audit: true,
+            users: Vec::new(),
+        }
     }
 
     /// Adds a user without groups.
     #[must_use]
     pub fn with_user(mut self, name: &str) -> Self {
-        self.users.push(User { name: name.to_owned(), groups: Vec::new() });
+        self.users.push(User {
+            name: name.to_owned(),
+            groups: Vec::new(),
+        });
         self
     }
 }
@@ -47,6 +54,11 @@ impl User {
     /// One line of the `--token-auth-file`.
     pub(crate) fn csv(&self) -> String {
         let groups = self.groups.join(",");
-        format!("{},{},{},\"{groups}\"\n", Self::token(&self.name), self.name, self.name)
+        format!(
+            "{},{},{},\"{groups}\"\n",
+            Self::token(&self.name),
+            self.name,
+            self.name
+        )
     }
 }

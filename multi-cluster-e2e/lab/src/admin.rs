@@ -21,7 +21,17 @@ pub fn connect(admin: &Path, servers: &[SocketAddr]) -> anyhow::Result<AdminClie
     let identity = Identity::from_pem(&read("cert.pem")?, &read("key.pem")?)?;
     let ca = CertificateDer::from_pem_slice(read("ca.pem")?.as_bytes())
         .map_err(|error| anyhow!("ca.pem holds no certificate: {error:?}"))?;
-    let bundle = Bundle::new(identity.id().trust_domain().clone(), vec![CaCertificate(ca.to_vec())], 0, 0);
+    let bundle = Bundle::new(
+        identity.id().trust_domain().clone(),
+        vec![CaCertificate(ca.to_vec())],
+        0,
+        0,
+    );
     let servers = Servers::new(servers.iter().map(ToString::to_string).collect())?;
-    Ok(AdminClient::connect(servers, identity, &bundle, Timing::default())?)
+    Ok(AdminClient::connect(
+        servers,
+        identity,
+        &bundle,
+        Timing::default(),
+    )?)
 }

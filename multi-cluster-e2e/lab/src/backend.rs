@@ -52,18 +52,44 @@ pub async fn serve(
     behavior: Behavior,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<()> {
-    let listener = TcpListener::bind(listen).await.with_context(|| format!("cannot listen on {listen}"))?;
-    let router = behavior.apply(Router::new().fallback(respond).with_state(pod))?.route("/ready", get(ready));
-    axum::serve(listener, router).with_graceful_shutdown(stop).await.context("the sample backend failed")
+    let listener = TcpListener::bind(listen)
+        .await
+        .with_context(|| format!("cannot listen on {listen}"))?;
+    let router = behavior
+        .apply(Router::new().fallback(respond).with_state(pod))?
+        .route("/ready", get(ready));
+    axum::serve(listener, router)
+        .with_graceful_shutdown(stop)
+        .await
+        .context("the sample backend failed")
 }
 
 async fn ready() -> StatusCode {
-    if Path::new("/tmp/not-ready").exists() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK }
+    if Path::new("/tmp/not-ready").exists() {
+        StatusCode::SERVICE_UNAVAILABLE
+    } else {
+        StatusCode::OK
+    }
 }
 
 async fn respond(State(pod): State<Pod>, request: Request) -> Json<BackendResponse> {
-    let text = |value: &axum::http::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
-    let headers = request.headers().iter().map(|(name, value)| (name.to_string(), text(value))).collect();
-    let Pod { cluster, service, pod } = pod;
-    Json(BackendResponse { cluster, service, pod, path: request.uri().path().to_owned(), headers })
+    let text =
+        |value: &axum::http::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+    let headers = request
+        .headers()
+        .iter()
+        .map(|(name, value)| (name.to_string(), text(value)))
+        .collect();
+    let Pod {
+        cluster,
+        service,
+        pod,
+    } = pod;
+    Json(BackendResponse {
+        cluster,
+        service,
+        pod,
+        path: request.uri().path().to_owned(),
+        headers,
+    })
 }

@@ -24,13 +24,23 @@ impl Binaries {
     /// Searches the directory of this executable and its parent, because cargo puts tests into `deps`.
     pub fn locate() -> anyhow::Result<Self> {
         let exe = std::env::current_exe().context("cannot find the path of this program")?;
-        let beside = exe.parent().context("the path of this program has no directory")?;
+        let beside = exe
+            .parent()
+            .context("the path of this program has no directory")?;
         let candidates = [Some(beside), beside.parent()];
-        let dir = candidates.into_iter().flatten().find(|dir| dir.join("isthmus-lab").is_file());
+        let dir = candidates
+            .into_iter()
+            .flatten()
+            .find(|dir| dir.join("isthmus-lab").is_file());
         match dir {
-            Some(dir) => Ok(Self { dir: dir.to_owned() }),
+            Some(dir) => Ok(Self {
+                dir: dir.to_owned(),
+            }),
             None => {
-                bail!("there is no isthmus-lab in {}: run `cargo build --workspace` first", beside.display())
+                bail!(
+                    "there is no isthmus-lab in {}: run `cargo build --workspace` first",
+                    beside.display()
+                )
             }
         }
     }
@@ -39,7 +49,10 @@ impl Binaries {
     pub fn program(&self, name: &str) -> anyhow::Result<PathBuf> {
         let path = self.dir.join(name);
         if !path.is_file() {
-            bail!("{} is missing: run `cargo build --workspace` first", path.display());
+            bail!(
+                "{} is missing: run `cargo build --workspace` first",
+                path.display()
+            );
         }
         Ok(path)
     }
@@ -61,7 +74,10 @@ impl Binaries {
     pub fn envoy() -> anyhow::Result<PathBuf> {
         let path = cache::path("ISTHMUS_ENVOY", &format!("envoy-{ENVOY_VERSION}/envoy"));
         if !path.is_file() {
-            bail!("{} is missing: run `make envoy`, or set ISTHMUS_ENVOY to an Envoy binary", path.display());
+            bail!(
+                "{} is missing: run `make envoy`, or set ISTHMUS_ENVOY to an Envoy binary",
+                path.display()
+            );
         }
         Ok(path)
     }

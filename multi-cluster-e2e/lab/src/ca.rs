@@ -32,7 +32,10 @@ pub fn create(layout: &Layout, clusterset: &TrustDomain) -> anyhow::Result<()> {
 pub fn create_shared(layout: &Layout, topology: &Topology) -> anyhow::Result<()> {
     let lifetime = Lifetime::starting_at(SystemTime::now(), LIFETIME);
     let root = RootCa::create(KeyKind::EcdsaP256, lifetime)?;
-    write(layout, &root.issue(&topology.clusterset, KeyKind::EcdsaP256, lifetime)?)?;
+    write(
+        layout,
+        &root.issue(&topology.clusterset, KeyKind::EcdsaP256, lifetime)?,
+    )?;
     write_secret(&layout.ca().join("root-cert.pem"), &root.chain().to_pem())?;
     write_secret(&layout.ca().join("root-key.pem"), &root.key_pem())?;
     for cluster in &topology.clusters {
@@ -59,7 +62,10 @@ pub fn issue_cluster_ca(
 
 /// Creates a root CA that no cluster trusts yet.
 pub fn new_root_ca() -> anyhow::Result<RootCa> {
-    Ok(RootCa::create(KeyKind::EcdsaP256, Lifetime::starting_at(SystemTime::now(), LIFETIME))?)
+    Ok(RootCa::create(
+        KeyKind::EcdsaP256,
+        Lifetime::starting_at(SystemTime::now(), LIFETIME),
+    )?)
 }
 
 fn write(layout: &Layout, ca: &DomainCa) -> anyhow::Result<()> {
@@ -78,14 +84,21 @@ fn write(layout: &Layout, ca: &DomainCa) -> anyhow::Result<()> {
 
 /// Creates a CA for `domain`. The checks also use it to sign certificates that must be rejected.
 pub fn new_ca(domain: &TrustDomain) -> anyhow::Result<DomainCa> {
-    Ok(DomainCa::create(domain, Lifetime::starting_at(SystemTime::now(), LIFETIME))?)
+    Ok(DomainCa::create(
+        domain,
+        Lifetime::starting_at(SystemTime::now(), LIFETIME),
+    )?)
 }
 
 /// Issues a certificate for `id` with a new key.
 pub fn issue(ca: &DomainCa, id: &SpiffeId) -> anyhow::Result<Identity> {
     let key = PrivateKey::generate()?;
     let request = csr::verify_csr(&key.csr()?.0)?;
-    let chain = ca.issue(&request, id, Lifetime::starting_at(SystemTime::now(), LIFETIME))?;
+    let chain = ca.issue(
+        &request,
+        id,
+        Lifetime::starting_at(SystemTime::now(), LIFETIME),
+    )?;
     Ok(Identity::new(chain, &key)?)
 }
 
@@ -101,7 +114,10 @@ pub fn forge(ca: &DomainCa, id: &SpiffeId) -> anyhow::Result<Identity> {
     let issuer = rcgen::Issuer::from_ca_cert_der(ca.certificate(), signer)?;
     let certificate = params.signed_by(&pair, &issuer)?.der().clone();
     // Includes the root, so that rejection cannot be due to an incomplete chain.
-    let chain = std::iter::once(&certificate).chain(ca.chain().certificates()).cloned().collect();
+    let chain = std::iter::once(&certificate)
+        .chain(ca.chain().certificates())
+        .cloned()
+        .collect();
     Ok(Identity::new(chain, &key)?)
 }
 

@@ -17,7 +17,9 @@ fn path_in(env: impl Fn(&str) -> Option<OsString>, override_var: &str, within: &
     let cache = env("ISTHMUS_CACHE")
         .or_else(|| env("XDG_CACHE_HOME").map(|dir| dir.join("isthmus")))
         .or_else(|| env("HOME").map(|dir| dir.join(".cache/isthmus")));
-    cache.unwrap_or_else(|| Path::new("/var/cache/isthmus").to_owned()).join(within)
+    cache
+        .unwrap_or_else(|| Path::new("/var/cache/isthmus").to_owned())
+        .join(within)
 }
 
 #[cfg(test)]
@@ -28,15 +30,24 @@ mod tests {
     fn environment_selects_cache_path() {
         for (variables, expected) in [
             (vec![("ISTHMUS_ENVOY", "/e"), ("HOME", "/h")], "/e"),
-            (vec![("ISTHMUS_CACHE", "/c"), ("HOME", "/h")], "/c/envoy-1/envoy"),
+            (
+                vec![("ISTHMUS_CACHE", "/c"), ("HOME", "/h")],
+                "/c/envoy-1/envoy",
+            ),
             (vec![("XDG_CACHE_HOME", "/x")], "/x/isthmus/envoy-1/envoy"),
             (vec![("HOME", "/h")], "/h/.cache/isthmus/envoy-1/envoy"),
             (vec![], "/var/cache/isthmus/envoy-1/envoy"),
         ] {
             let env = |name: &str| {
-                variables.iter().find(|(variable, _)| *variable == name).map(|(_, value)| value.into())
+                variables
+                    .iter()
+                    .find(|(variable, _)| *variable == name)
+                    .map(|(_, value)| value.into())
             };
-            assert_eq!(path_in(env, "ISTHMUS_ENVOY", "envoy-1/envoy"), Path::new(expected));
+            assert_eq!(
+                path_in(env, "ISTHMUS_ENVOY", "envoy-1/envoy"),
+                Path::new(expected)
+            );
         }
     }
 }

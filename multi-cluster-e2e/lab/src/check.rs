@@ -29,7 +29,12 @@ pub async fn run(
     on_result: impl Fn(&StepResult) -> anyhow::Result<()>,
 ) -> anyhow::Result<bool> {
     let envoy = Binaries::envoy().is_ok();
-    let spec = LabSpec { envoy, trust: options.trust, ports: PortChoice::Random, ..LabSpec::default() };
+    let spec = LabSpec {
+        envoy,
+        trust: options.trust,
+        ports: PortChoice::Random,
+        ..LabSpec::default()
+    };
     let started = Instant::now();
     let lab = Lab::up(&spec, Layout::temporary()?, progress).await?;
     let steps = steps::ALL.len();

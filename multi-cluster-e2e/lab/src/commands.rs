@@ -125,7 +125,10 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         reaper::run();
         return Ok(ExitCode::SUCCESS);
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()?;
     let result = runtime.block_on(dispatch(arguments.command));
     // Does not wait for a blocking read of a terminal or pipe.
     runtime.shutdown_background();
@@ -157,7 +160,11 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
 /// Prints a line to standard output. A closed pipe (`| head`) is not an error.
 fn print(text: &str) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
-    match out.write_all(text.as_bytes()).and_then(|()| out.write_all(b"\n")).and_then(|()| out.flush()) {
+    match out
+        .write_all(text.as_bytes())
+        .and_then(|()| out.write_all(b"\n"))
+        .and_then(|()| out.flush())
+    {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error.into()),
         _ => Ok(()),
     }

@@ -46,14 +46,17 @@ impl<'a> Deployment<'a> {
     #[must_use]
     pub fn with_workers(mut self, workers: u32, service_time: Duration) -> Self {
         self.behavior.push(format!("--workers={workers}"));
-        self.behavior.push(format!("--service-time-ms={}", service_time.as_millis()));
+        self.behavior
+            .push(format!("--service-time-ms={}", service_time.as_millis()));
         self
     }
 
     /// Declares the requests per second that one pod can take.
     #[must_use]
     pub fn with_capacity(mut self, rate: u32) -> Self {
-        self.manifest.annotations.push(("isthmus.dev/capacity".to_owned(), format!("{rate}rps")));
+        self.manifest
+            .annotations
+            .push(("isthmus.dev/capacity".to_owned(), format!("{rate}rps")));
         self
     }
 
@@ -71,8 +74,18 @@ impl<'a> Deployment<'a> {
 
     /// The same in another zone.
     pub async fn add_pod_in(&mut self, zone: &str) -> anyhow::Result<()> {
-        let Self { lab, cluster, behavior, manifest } = self;
-        let name = format!("{}-{}-{}", cluster.id, manifest.name, manifest.pods.len() + 1);
+        let Self {
+            lab,
+            cluster,
+            behavior,
+            manifest,
+        } = self;
+        let name = format!(
+            "{}-{}-{}",
+            cluster.id,
+            manifest.name,
+            manifest.pods.len() + 1
+        );
         let ip = next_pod_address(lab, cluster)?;
         let address = match manifest.pods.first() {
             Some(first) => SocketAddr::new(ip, first.address.port()),
@@ -83,27 +96,46 @@ impl<'a> Deployment<'a> {
         lab.launch(&name, lab.binaries().program("isthmus-lab")?, args)?;
         wait_listening(lab, &name, address).await?;
         manifest.pod_zones.insert(name.clone(), zone.to_owned());
-        manifest.pods.push(PodEntry { name, address, ready: true });
+        manifest.pods.push(PodEntry {
+            name,
+            address,
+            ready: true,
+        });
         self.save()
     }
 
     /// Writes the manifest to the cluster.
     pub fn save(&self) -> anyhow::Result<()> {
-        self.lab.save_manifest(self.cluster.id.as_str(), &self.manifest)
+        self.lab
+            .save_manifest(self.cluster.id.as_str(), &self.manifest)
     }
 }
 
 /// An address for the next process of the lab. A lab never forgets a process, so their number identifies the next one.
 pub(crate) fn next_pod_address(lab: &Lab, cluster: &LabCluster) -> anyhow::Result<IpAddr> {
-    let index = u8::try_from(FIRST_POD + lab.processes().len()).ok().filter(|index| *index < u8::MAX);
-    Ok(LabCluster::pod_address(cluster.octet, index.context("the lab has too many processes")?))
+    let index = u8::try_from(FIRST_POD + lab.processes().len())
+        .ok()
+        .filter(|index| *index < u8::MAX);
+    Ok(LabCluster::pod_address(
+        cluster.octet,
+        index.context("the lab has too many processes")?,
+    ))
 }
 
 /// Waits until the process `name` accepts connections. Fails at once if it exits.
-pub(crate) async fn wait_listening(lab: &Lab, name: &str, address: SocketAddr) -> anyhow::Result<()> {
+pub(crate) async fn wait_listening(
+    lab: &Lab,
+    name: &str,
+    address: SocketAddr,
+) -> anyhow::Result<()> {
     let poll = || async {
         lab.expect_running(name)?;
-        Ok(Condition::from_result(TcpStream::connect(address).await.map(drop).map_err(Into::into)))
+        Ok(Condition::from_result(
+            TcpStream::connect(address)
+                .await
+                .map(drop)
+                .map_err(Into::into),
+        ))
     };
     let waited = wait_until(&format!("{name} to listen"), START_TIMEOUT, poll).await;
     waited.map(drop).map_err(|error| lab.with_log(&error, name))

@@ -43,7 +43,9 @@ pub struct EnvoySpec {
 
 /// Starts the Envoy of a cluster, if it has one. It routes its clients' HTTP requests by the Host header.
 pub(crate) fn start_for_cluster(lab: &Lab, cluster: &LabCluster) -> anyhow::Result<()> {
-    let Some(envoy) = &cluster.envoy else { return Ok(()) };
+    let Some(envoy) = &cluster.envoy else {
+        return Ok(());
+    };
     let mut meta = NodeMeta {
         outbound: Some(envoy.outbound),
         namespace: Some(NAMESPACE.parse()?),
@@ -51,7 +53,9 @@ pub(crate) fn start_for_cluster(lab: &Lab, cluster: &LabCluster) -> anyhow::Resu
         ..NodeMeta::default()
     };
     if let Some((listen, pod)) = envoy.inbound.zip(cluster.backends_of("echo").next()) {
-        meta.labels = Some(std::sync::Arc::new([("app".to_owned(), GUARDED.to_owned())].into()));
+        meta.labels = Some(std::sync::Arc::new(
+            [("app".to_owned(), GUARDED.to_owned())].into(),
+        ));
         meta.inbound.push(Inbound {
             service: GUARDED.parse()?,
             namespace: NAMESPACE.parse()?,
@@ -60,14 +64,21 @@ pub(crate) fn start_for_cluster(lab: &Lab, cluster: &LabCluster) -> anyhow::Resu
             backend: pod.address,
         });
     }
-    let spec =
-        EnvoySpec { name: cluster.envoy_name(), admin: envoy.admin, meta, protocol: XdsProtocol::Delta };
+    let spec = EnvoySpec {
+        name: cluster.envoy_name(),
+        admin: envoy.admin,
+        meta,
+        protocol: XdsProtocol::Delta,
+    };
     start(lab, cluster, spec)
 }
 
 /// Starts an Envoy that gets its configuration from the agent of `cluster`.
 pub fn start(lab: &Lab, cluster: &LabCluster, spec: EnvoySpec) -> anyhow::Result<()> {
-    let path = lab.layout().cluster(cluster.id.as_str()).join(format!("{}.json", spec.name));
+    let path = lab
+        .layout()
+        .cluster(cluster.id.as_str())
+        .join(format!("{}.json", spec.name));
     let bootstrap = bootstrap::render(&Bootstrap {
         node_id: spec.name.clone(),
         node_cluster: cluster.id.to_string(),
@@ -77,7 +88,14 @@ pub fn start(lab: &Lab, cluster: &LabCluster, spec: EnvoySpec) -> anyhow::Result
         protocol: spec.protocol,
     });
     write_secret(&path, &bootstrap)?;
-    let options = ["--disable-hot-restart", "--concurrency", "1", "--log-level", "warning", "-c"];
+    let options = [
+        "--disable-hot-restart",
+        "--concurrency",
+        "1",
+        "--log-level",
+        "warning",
+        "-c",
+    ];
     let mut args: Vec<OsString> = options.into_iter().map(OsString::from).collect();
     args.push(path.into());
     lab.launch(&spec.name, Binaries::envoy()?, args).map(drop)
@@ -85,26 +103,38 @@ pub fn start(lab: &Lab, cluster: &LabCluster, spec: EnvoySpec) -> anyhow::Result
 
 /// Waits until the Envoy of a cluster has received its configuration and listens.
 pub(crate) async fn wait_ready(lab: &Lab, cluster: &LabCluster) -> anyhow::Result<()> {
-    let Some(envoy) = &cluster.envoy else { return Ok(()) };
+    let Some(envoy) = &cluster.envoy else {
+        return Ok(());
+    };
     let name = cluster.envoy_name();
     let poll = || async {
         lab.expect_running(&name)?;
         let live = lab.observer().get(envoy.admin, "/ready").await;
         let listening = tokio::net::TcpStream::connect(envoy.outbound).await;
-        Ok(Condition::from_result(
-            live.and_then(|_| listening.map(drop).context("the outbound listener is not open yet")),
-        ))
+        Ok(Condition::from_result(live.and_then(|_| {
+            listening
+                .map(drop)
+                .context("the outbound listener is not open yet")
+        })))
     };
     let waited = wait_until(&format!("{name} to be ready"), READY_TIMEOUT, poll).await;
-    waited.map(drop).map_err(|error| lab.with_log(&error, &name))
+    waited
+        .map(drop)
+        .map_err(|error| lab.with_log(&error, &name))
 }
 
 /// Reads the xDS counters of a cluster's Envoy.
 pub async fn xds_counters(lab: &Lab, cluster: &LabCluster) -> anyhow::Result<XdsCounters> {
     let Some(envoy) = &cluster.envoy else {
-        bail!("cluster {} has no Envoy: start the lab with --envoy", cluster.id)
+        bail!(
+            "cluster {} has no Envoy: start the lab with --envoy",
+            cluster.id
+        )
     };
-    let stats = lab.observer().get(envoy.admin, "/stats?filter=update_(success|rejected)").await?;
+    let stats = lab
+        .observer()
+        .get(envoy.admin, "/stats?filter=update_(success|rejected)")
+        .await?;
     Ok(sum(&stats))
 }
 
@@ -129,6 +159,12 @@ mod tests {
     fn counters_are_summed_over_subscriptions() {
         let stats = "cluster_manager.cds.update_success: 3\ncluster_manager.cds.update_rejected: 0\n\
                      listener_manager.lds.update_success: 2\nsds.default.update_rejected: 1\nother: 9\n";
-        assert_eq!(sum(stats), XdsCounters { accepted: 5, rejected: 1 });
+        assert_eq!(
+            sum(stats),
+            XdsCounters {
+                accepted: 5,
+                rejected: 1
+            }
+        );
     }
 }

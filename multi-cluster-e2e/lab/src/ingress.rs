@@ -42,7 +42,10 @@ impl<'a> GlobalIngress<'a> {
             let mut backend = Deployment::new(lab, cluster.id.as_str(), SERVICE)?;
             backend.add_pod().await?;
             backends.push(backend);
-            let (ip, mut ports) = (next_pod_address(lab, cluster)?, Ports::new(PortChoice::Random));
+            let (ip, mut ports) = (
+                next_pod_address(lab, cluster)?,
+                Ports::new(PortChoice::Random),
+            );
             let address = SocketAddr::new(ip, ports.pick(Ipv4Addr::UNSPECIFIED.into(), 0)?.port());
             let yaml = include_str!("render/ingress.yaml")
                 .replace("$ADDRESS", &ip.to_string())
@@ -58,18 +61,30 @@ impl<'a> GlobalIngress<'a> {
                 ..NodeMeta::default()
             };
             let (name, admin) = (format!("{}-ingress", cluster.id), ports.pick(ip, 0)?);
-            let spec = EnvoySpec { name: name.clone(), admin, meta, protocol: XdsProtocol::Delta };
+            let spec = EnvoySpec {
+                name: name.clone(),
+                admin,
+                meta,
+                protocol: XdsProtocol::Delta,
+            };
             envoy::start(lab, cluster, spec)?;
             wait_listening(lab, &name, address).await?;
             gateways.push((cluster.id.clone(), address));
         }
-        Ok(Self { lab, gateways, backends })
+        Ok(Self {
+            lab,
+            gateways,
+            backends,
+        })
     }
 
     /// Queries the name server of `cluster` for the host.
     pub async fn query(&self, cluster: &str) -> anyhow::Result<DnsAnswer> {
-        let server =
-            self.lab.cluster(cluster)?.global_dns.context("the lab has no authoritative name servers")?;
+        let server = self
+            .lab
+            .cluster(cluster)?
+            .global_dns
+            .context("the lab has no authoritative name servers")?;
         dns::query(server, HOST, "A").await
     }
 
@@ -84,7 +99,10 @@ impl<'a> GlobalIngress<'a> {
     }
 
     fn gateway_in(&self, answer: &DnsAnswer) -> anyhow::Result<&(ClusterId, SocketAddr)> {
-        let found = self.gateways.iter().find(|(_, address)| answer.addresses() == [address.ip()]);
+        let found = self
+            .gateways
+            .iter()
+            .find(|(_, address)| answer.addresses() == [address.ip()]);
         found.with_context(|| format!("the answer is not one ingress gateway: {}", answer.brief()))
     }
 
@@ -93,7 +111,9 @@ impl<'a> GlobalIngress<'a> {
         for (cluster, _) in &self.gateways {
             let poll = || async {
                 let answer = self.query(cluster.as_str()).await;
-                Ok(Condition::from_result(answer.and_then(|answer| self.cluster_in(&answer).map(drop))))
+                Ok(Condition::from_result(
+                    answer.and_then(|answer| self.cluster_in(&answer).map(drop)),
+                ))
             };
             wait_until(&format!("{cluster} to answer for {HOST}"), TIMEOUT, poll).await?;
         }
@@ -118,6 +138,8 @@ impl<'a> GlobalIngress<'a> {
             }
             Ok(Condition::Met(()))
         };
-        wait_until(&format!("the answers {expected:?}"), TIMEOUT, poll).await.map(drop)
+        wait_until(&format!("the answers {expected:?}"), TIMEOUT, poll)
+            .await
+            .map(drop)
     }
 }

@@ -52,7 +52,11 @@ pub struct Lab {
 impl Lab {
     /// Starts a lab in `layout`, and returns when every cluster can call every service that it may import. If it
     /// fails, nothing is left behind.
-    pub async fn up(spec: &LabSpec, layout: Layout, progress: &Progress) -> anyhow::Result<Arc<Self>> {
+    pub async fn up(
+        spec: &LabSpec,
+        layout: Layout,
+        progress: &Progress,
+    ) -> anyhow::Result<Arc<Self>> {
         let lab = match Self::prepare(spec, layout.clone()) {
             Ok(lab) => Arc::new(lab),
             Err(error) => {
@@ -81,21 +85,37 @@ impl Lab {
         if spec.envoy {
             Binaries::envoy()?;
         }
-        let previous = LabState::read(layout.root()).ok().map(|state| state.topology);
+        let previous = LabState::read(layout.root())
+            .ok()
+            .map(|state| state.topology);
         let (topology, blocks) = plan(spec, &layout, previous.as_ref())?;
-        let supervisor = Arc::new(Supervisor::new(Reaper::start(&binaries.program("isthmus-lab")?)?));
+        let supervisor = Arc::new(Supervisor::new(Reaper::start(
+            &binaries.program("isthmus-lab")?,
+        )?));
         for path in layout.removed_at_end() {
             supervisor.remove_on_death(path);
         }
         let open_links = || Wan::open(spec, &topology, &Arc::downgrade(&supervisor));
         let wan = spec.has_links().then(open_links).transpose()?;
-        Ok(Self { layout, topology, binaries, wan, supervisor, observer: Observer::new()?, _blocks: blocks })
+        Ok(Self {
+            layout,
+            topology,
+            binaries,
+            wan,
+            supervisor,
+            observer: Observer::new()?,
+            _blocks: blocks,
+        })
     }
 
     /// Stops all processes and removes the lab's files, except a directory that is to be kept.
     pub async fn down(&self) -> anyhow::Result<()> {
         self.supervisor.stop_all().await;
-        let saved = if self.layout.keep() == Keep::Yes { self.save() } else { Ok(()) };
+        let saved = if self.layout.keep() == Keep::Yes {
+            self.save()
+        } else {
+            Ok(())
+        };
         remove(&self.layout);
         self.supervisor.dismiss_reaper().await;
         saved
@@ -132,9 +152,19 @@ impl Lab {
     }
 
     /// Starts an additional process, and returns its pid.
-    pub fn launch(&self, name: &str, program: PathBuf, args: Vec<std::ffi::OsString>) -> anyhow::Result<u32> {
+    pub fn launch(
+        &self,
+        name: &str,
+        program: PathBuf,
+        args: Vec<std::ffi::OsString>,
+    ) -> anyhow::Result<u32> {
         let log = self.layout.log(name);
-        let pid = self.supervisor.launch(ProcessSpec { name: name.to_owned(), program, args, log })?;
+        let pid = self.supervisor.launch(ProcessSpec {
+            name: name.to_owned(),
+            program,
+            args,
+            log,
+        })?;
         self.save()?;
         Ok(pid)
     }
@@ -180,27 +210,38 @@ impl Lab {
     }
 
     /// Waits until a daemon is ready, and returns how long that took. Fails at once if the daemon exits.
-    pub async fn wait_ready(&self, name: &str, http: std::net::SocketAddr) -> anyhow::Result<Duration> {
+    pub async fn wait_ready(
+        &self,
+        name: &str,
+        http: std::net::SocketAddr,
+    ) -> anyhow::Result<Duration> {
         let poll = || async {
             self.expect_running(name)?;
             Ok(Condition::from_result(self.observer.ready(http).await))
         };
         let waited = wait_until(&format!("{name} to be ready"), READY_TIMEOUT, poll).await;
-        waited.map(|((), took)| took).map_err(|error| self.with_log(&error, name))
+        waited
+            .map(|((), took)| took)
+            .map_err(|error| self.with_log(&error, name))
     }
 
     /// Fails if a process does not run.
     pub(crate) fn expect_running(&self, name: &str) -> anyhow::Result<()> {
         match self.supervisor.status(name)? {
             Status::Running { .. } => Ok(()),
-            Status::Stopped => bail!("{name} was stopped; start it with `isthmus-lab start {name}`"),
+            Status::Stopped => {
+                bail!("{name} was stopped; start it with `isthmus-lab start {name}`")
+            }
             Status::Exited { how } => bail!("{name} exited unexpectedly ({how})"),
         }
     }
 
     /// Adds the last log lines of a process to an error.
     pub(crate) fn with_log(&self, error: &anyhow::Error, name: &str) -> anyhow::Error {
-        anyhow!("{error:#}\nlast log lines of {name}:\n{}", self.log_tail(name))
+        anyhow!(
+            "{error:#}\nlast log lines of {name}:\n{}",
+            self.log_tail(name)
+        )
     }
 
     /// The last log lines of a process.
@@ -225,11 +266,19 @@ impl Lab {
 
     /// Writes any file to a cluster's YAML directory, atomically.
     pub fn save_manifest_text(&self, cluster: &str, file: &str, text: &str) -> anyhow::Result<()> {
-        write_atomically(&self.cluster(cluster)?.manifests.join(file), text.as_bytes())
+        write_atomically(
+            &self.cluster(cluster)?.manifests.join(file),
+            text.as_bytes(),
+        )
     }
 
     /// Writes a FailoverPolicy for one service to a cluster. `settings` are fields of its `spec` in YAML's flow style.
-    pub fn save_failover_policy(&self, cluster: &str, service: &str, settings: &str) -> anyhow::Result<()> {
+    pub fn save_failover_policy(
+        &self,
+        cluster: &str,
+        service: &str,
+        settings: &str,
+    ) -> anyhow::Result<()> {
         self.save_manifest_text(
             cluster,
             &format!("{service}-failover.yaml"),
@@ -239,18 +288,26 @@ impl Lab {
 
     /// The original manifest of a sample service.
     pub fn sample_manifest(&self, cluster: &str, service: &str) -> anyhow::Result<ServiceManifest> {
-        let index = self.topology.clusters.iter().position(|c| c.id.as_str() == cluster);
+        let index = self
+            .topology
+            .clusters
+            .iter()
+            .position(|c| c.id.as_str() == cluster);
         let index = index.with_context(|| format!("this lab has no cluster {cluster:?}"))?;
         let samples = crate::samples::samples(index, &self.cluster_ids());
         let sample = samples.iter().find(|s| s.name == service);
-        let sample =
-            sample.with_context(|| format!("cluster {cluster} has no sample service {service:?}"))?;
+        let sample = sample
+            .with_context(|| format!("cluster {cluster} has no sample service {service:?}"))?;
         Ok(ServiceManifest::of_sample(self.cluster(cluster)?, sample))
     }
 
     /// The ids of all clusters, in order.
     pub fn cluster_ids(&self) -> Vec<ClusterId> {
-        self.topology.clusters.iter().map(|c| c.id.clone()).collect()
+        self.topology
+            .clusters
+            .iter()
+            .map(|c| c.id.clone())
+            .collect()
     }
 
     /// The present content of `lab.json`.
@@ -259,8 +316,18 @@ impl Lab {
             let log = self.layout.log(&name);
             (name, ProcessState { status, log })
         };
-        let processes = self.supervisor.statuses().into_iter().map(with_log).collect();
-        LabState::new(&self.layout, self.layout.keep() == Keep::No, &self.topology, processes)
+        let processes = self
+            .supervisor
+            .statuses()
+            .into_iter()
+            .map(with_log)
+            .collect();
+        LabState::new(
+            &self.layout,
+            self.layout.keep() == Keep::No,
+            &self.topology,
+            processes,
+        )
     }
 
     /// Writes `lab.json`.

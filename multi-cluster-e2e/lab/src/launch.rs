@@ -36,12 +36,23 @@ const TOKEN_SECONDS: u64 = 600;
 const ADDED_POD: u8 = 97;
 
 /// Starts all processes of a lab.
-pub(crate) async fn start_all(lab: &Lab, spec: &LabSpec, progress: &Progress) -> anyhow::Result<()> {
+pub(crate) async fn start_all(
+    lab: &Lab,
+    spec: &LabSpec,
+    progress: &Progress,
+) -> anyhow::Result<()> {
     let topology = lab.topology();
-    let environment = |cluster: &LabCluster| spec.environment.get(&cluster.id).map_or(&[][..], Vec::as_slice);
+    let environment = |cluster: &LabCluster| {
+        spec.environment
+            .get(&cluster.id)
+            .map_or(&[][..], Vec::as_slice)
+    };
     create_private_dir(&lab.layout().root().join("logs"))?;
     lab.save()?;
-    write_atomically(&lab.layout().prometheus(), prometheus_yml(topology).as_bytes())?;
+    write_atomically(
+        &lab.layout().prometheus(),
+        prometheus_yml(topology).as_bytes(),
+    )?;
     progress("creating the CA of the clusterset and an operator's certificate");
     match topology.trust {
         Trust::Separate => ca::create(lab.layout(), &topology.clusterset)?,
@@ -49,31 +60,57 @@ pub(crate) async fn start_all(lab: &Lab, spec: &LabSpec, progress: &Progress) ->
     }
 
     let servers = topology.servers.len();
-    progress(&format!("starting {servers} federation server{}", if servers == 1 { "" } else { "s" }));
+    progress(&format!(
+        "starting {servers} federation server{}",
+        if servers == 1 { "" } else { "s" }
+    ));
     start_servers(lab).await?;
     progress("creating a one-time join token for each cluster");
     create_join_tokens(lab).await?;
-    progress(&format!("starting the agents and sample backends of {}", cluster_names(lab)));
+    progress(&format!(
+        "starting the agents and sample backends of {}",
+        cluster_names(lab)
+    ));
     for (index, cluster) in topology.clusters.iter().enumerate() {
         write_manifests(lab, cluster, index, spec.samples)?;
         start_sample_backends(lab, cluster)?;
         let config = agent_toml(lab.layout(), topology, cluster, system_name_servers())?;
         let path = cluster_file(lab, cluster, "agent.toml");
-        start_daemon(lab, &cluster.agent_name(), "isthmus-agent", &path, &config, environment(cluster))?;
+        start_daemon(
+            lab,
+            &cluster.agent_name(),
+            "isthmus-agent",
+            &path,
+            &config,
+            environment(cluster),
+        )?;
     }
     for cluster in &topology.clusters {
-        lab.wait_ready(&cluster.agent_name(), cluster.agent_http).await?;
+        lab.wait_ready(&cluster.agent_name(), cluster.agent_http)
+            .await?;
     }
     progress("starting the gateways");
     for cluster in &topology.clusters {
         let config = gateway_toml(lab.layout(), cluster)?;
         let path = cluster_file(lab, cluster, "gateway.toml");
-        start_daemon(lab, &cluster.gateway_name(), "isthmus-gateway", &path, &config, environment(cluster))?;
+        start_daemon(
+            lab,
+            &cluster.gateway_name(),
+            "isthmus-gateway",
+            &path,
+            &config,
+            environment(cluster),
+        )?;
     }
     for cluster in &topology.clusters {
-        lab.wait_ready(&cluster.gateway_name(), cluster.gateway_http).await?;
+        lab.wait_ready(&cluster.gateway_name(), cluster.gateway_http)
+            .await?;
     }
-    if topology.clusters.iter().any(|cluster| cluster.envoy.is_some()) {
+    if topology
+        .clusters
+        .iter()
+        .any(|cluster| cluster.envoy.is_some())
+    {
         progress("starting the Envoys");
         for cluster in &topology.clusters {
             envoy::start_for_cluster(lab, cluster)?;
@@ -90,7 +127,11 @@ pub(crate) async fn start_all(lab: &Lab, spec: &LabSpec, progress: &Progress) ->
 }
 
 fn cluster_names(lab: &Lab) -> String {
-    lab.cluster_ids().iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    lab.cluster_ids()
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 fn cluster_file(lab: &Lab, cluster: &LabCluster, name: &str) -> PathBuf {
@@ -107,13 +148,23 @@ fn start_daemon(
     environment: &[(String, String)],
 ) -> anyhow::Result<()> {
     write_secret(path, config)?;
-    let (program, args) = (lab.binaries().program(program)?, vec![OsString::from("--config"), path.into()]);
+    let (program, args) = (
+        lab.binaries().program(program)?,
+        vec![OsString::from("--config"), path.into()],
+    );
     if environment.is_empty() {
         return lab.launch(name, program, args).map(drop);
     }
     // `env` replaces itself with the daemon, which keeps the pid.
-    let variables = environment.iter().map(|(key, value)| OsString::from(format!("{key}={value}")));
-    lab.launch(name, "env".into(), variables.chain([program.into()]).chain(args).collect()).map(drop)
+    let variables = environment
+        .iter()
+        .map(|(key, value)| OsString::from(format!("{key}={value}")));
+    lab.launch(
+        name,
+        "env".into(),
+        variables.chain([program.into()]).chain(args).collect(),
+    )
+    .map(drop)
 }
 
 async fn start_servers(lab: &Lab) -> anyhow::Result<()> {
@@ -122,7 +173,14 @@ async fn start_servers(lab: &Lab) -> anyhow::Result<()> {
         let dir = lab.layout().server(server.id);
         create_private_dir(&dir)?;
         let config = server_toml(lab.layout(), topology, server)?;
-        start_daemon(lab, &server.name(), "isthmus-server", &dir.join("server.toml"), &config, &[])?;
+        start_daemon(
+            lab,
+            &server.name(),
+            "isthmus-server",
+            &dir.join("server.toml"),
+            &config,
+            &[],
+        )?;
     }
     for server in &topology.servers {
         lab.wait_ready(&server.name(), server.http).await?;
@@ -134,7 +192,9 @@ async fn create_join_tokens(lab: &Lab) -> anyhow::Result<()> {
     let operator = lab.operator()?;
     for cluster in &lab.topology().clusters {
         let created = operator.create_token(&cluster.id, TOKEN_SECONDS).await;
-        let token = created.with_context(|| format!("cannot create a join token for {}", cluster.id))?.token;
+        let token = created
+            .with_context(|| format!("cannot create a join token for {}", cluster.id))?
+            .token;
         create_private_dir(&lab.layout().cluster(cluster.id.as_str()))?;
         write_secret(&cluster_file(lab, cluster, "join-token"), &token)?;
     }
@@ -142,13 +202,22 @@ async fn create_join_tokens(lab: &Lab) -> anyhow::Result<()> {
 }
 
 /// Writes the initial manifests, unless the directory exists: then it holds the user's files from an earlier lab.
-fn write_manifests(lab: &Lab, cluster: &LabCluster, index: usize, samples: bool) -> anyhow::Result<()> {
+fn write_manifests(
+    lab: &Lab,
+    cluster: &LabCluster,
+    index: usize,
+    samples: bool,
+) -> anyhow::Result<()> {
     let kept = cluster.manifests.exists();
     create_private_dir(&cluster.manifests)?;
     if kept {
         return Ok(());
     }
-    let files = if samples { sample_files(cluster, index, &lab.cluster_ids()) } else { common_files() };
+    let files = if samples {
+        sample_files(cluster, index, &lab.cluster_ids())
+    } else {
+        common_files()
+    };
     for (name, text) in files {
         let path = cluster.manifests.join(name);
         std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
@@ -158,7 +227,14 @@ fn write_manifests(lab: &Lab, cluster: &LabCluster, index: usize, samples: bool)
 
 fn start_sample_backends(lab: &Lab, cluster: &LabCluster) -> anyhow::Result<()> {
     for backend in &cluster.backends {
-        start_backend(lab, &backend.name(), cluster, &backend.service, &backend.pod, backend.address)?;
+        start_backend(
+            lab,
+            &backend.name(),
+            cluster,
+            &backend.service,
+            &backend.pod,
+            backend.address,
+        )?;
     }
     Ok(())
 }
@@ -172,8 +248,12 @@ pub fn start_backend(
     pod: &str,
     listen: SocketAddr,
 ) -> anyhow::Result<()> {
-    lab.launch(name, lab.binaries().program("isthmus-lab")?, backend_args(cluster, service, pod, listen))
-        .map(drop)
+    lab.launch(
+        name,
+        lab.binaries().program("isthmus-lab")?,
+        backend_args(cluster, service, pod, listen),
+    )
+    .map(drop)
 }
 
 /// The arguments of `isthmus-lab` for a sample backend.
@@ -184,7 +264,17 @@ pub(crate) fn backend_args(
     listen: SocketAddr,
 ) -> Vec<OsString> {
     let (listen, cluster) = (listen.to_string(), cluster.id.as_str());
-    let args = ["backend", "--listen", &listen, "--cluster", cluster, "--service", service, "--pod", pod];
+    let args = [
+        "backend",
+        "--listen",
+        &listen,
+        "--cluster",
+        cluster,
+        "--service",
+        service,
+        "--pod",
+        pod,
+    ];
     args.into_iter().map(OsString::from).collect()
 }
 
@@ -193,9 +283,23 @@ pub fn add_exporter(lab: &Lab, cluster: &str, service: &str) -> anyhow::Result<(
     let cluster = lab.cluster(cluster)?;
     let ip = LabCluster::pod_address(cluster.octet, ADDED_POD);
     let address = Ports::new(PortChoice::Random).pick(ip, 0)?;
-    let pod = PodEntry { name: format!("{service}-1"), address, ready: true };
-    start_backend(lab, &format!("{}-{}", cluster.id, pod.name), cluster, service, &pod.name, address)?;
-    lab.save_manifest(cluster.id.as_str(), &ServiceManifest::exported(cluster, service, pod))
+    let pod = PodEntry {
+        name: format!("{service}-1"),
+        address,
+        ready: true,
+    };
+    start_backend(
+        lab,
+        &format!("{}-{}", cluster.id, pod.name),
+        cluster,
+        service,
+        &pod.name,
+        address,
+    )?;
+    lab.save_manifest(
+        cluster.id.as_str(),
+        &ServiceManifest::exported(cluster, service, pod),
+    )
 }
 
 /// Waits until every sample service can be called from every cluster that it is exported to.
@@ -234,8 +338,11 @@ async fn call_samples(lab: &Lab) -> anyhow::Result<bool> {
 
 /// Whether the user of an earlier lab in this directory has changed a sample's manifest.
 fn edited_by_user(lab: &Lab, exporter: &LabCluster, service: &str) -> bool {
-    let Ok(sample) = lab.sample_manifest(exporter.id.as_str(), service) else { return true };
-    let text = std::fs::read_to_string(exporter.manifests.join(sample.file_name())).unwrap_or_default();
+    let Ok(sample) = lab.sample_manifest(exporter.id.as_str(), service) else {
+        return true;
+    };
+    let text =
+        std::fs::read_to_string(exporter.manifests.join(sample.file_name())).unwrap_or_default();
     text != sample.to_yaml()
 }
 
@@ -262,7 +369,9 @@ async fn wait_callable(
         if headless {
             return Ok(Condition::Met(()));
         }
-        let called = http::get(importer, &url).await.and_then(|response| response.backend());
+        let called = http::get(importer, &url)
+            .await
+            .and_then(|response| response.backend());
         failed.fetch_or(called.is_err(), Ordering::Relaxed);
         Ok(Condition::from_result(called.map(drop)))
     };

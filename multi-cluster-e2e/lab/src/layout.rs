@@ -33,7 +33,9 @@ impl Layout {
     /// is replaced. Fails if the directory contains anything else.
     pub fn create(root: &Path, keep: Keep) -> anyhow::Result<Self> {
         create_private_dir(root)?;
-        let root = root.canonicalize().with_context(|| format!("cannot resolve {}", root.display()))?;
+        let root = root
+            .canonicalize()
+            .with_context(|| format!("cannot resolve {}", root.display()))?;
         remove_previous_lab(&root)?;
         let run = runtime_dir(&root)?;
         create_private_dir(&run)?;
@@ -142,8 +144,13 @@ pub fn create_private_dir(dir: &Path) -> anyhow::Result<()> {
 /// Removes the files of an earlier lab in `root`, but not the user's YAML.
 fn remove_previous_lab(root: &Path) -> anyhow::Result<()> {
     let entries = |dir: &Path| -> anyhow::Result<Vec<PathBuf>> {
-        let listing = fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))?;
-        Ok(listing.collect::<Result<Vec<_>, _>>()?.into_iter().map(|e| e.path()).collect())
+        let listing =
+            fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))?;
+        Ok(listing
+            .collect::<Result<Vec<_>, _>>()?
+            .into_iter()
+            .map(|e| e.path())
+            .collect())
     };
     let found = entries(root)?;
     if found.is_empty() {
@@ -159,8 +166,15 @@ fn remove_previous_lab(root: &Path) -> anyhow::Result<()> {
         remove_all(&path)?;
     }
     let clusters = root.join("clusters");
-    for cluster in if clusters.exists() { entries(&clusters)? } else { Vec::new() } {
-        for path in entries(&cluster)?.into_iter().filter(|p| !p.ends_with("manifests")) {
+    for cluster in if clusters.exists() {
+        entries(&clusters)?
+    } else {
+        Vec::new()
+    } {
+        for path in entries(&cluster)?
+            .into_iter()
+            .filter(|p| !p.ends_with("manifests"))
+        {
             remove_all(&path)?;
         }
     }
@@ -190,7 +204,9 @@ fn runtime_dir(root: &Path) -> anyhow::Result<PathBuf> {
             return Ok(dir);
         }
     }
-    bail!("the temporary directory has a path that is too long for Unix sockets: set TMPDIR to a shorter one")
+    bail!(
+        "the temporary directory has a path that is too long for Unix sockets: set TMPDIR to a shorter one"
+    )
 }
 
 #[cfg(test)]

@@ -59,7 +59,10 @@ struct SharedDirections<E>(Arc<Mutex<Directions<E>>>);
 
 impl<E> Default for Network<E> {
     fn default() -> Self {
-        Self { directions: SharedDirections(Arc::default()), proxies: Tasks::default() }
+        Self {
+            directions: SharedDirections(Arc::default()),
+            proxies: Tasks::default(),
+        }
     }
 }
 
@@ -77,12 +80,17 @@ impl<E: Ord + Clone> SharedDirections<E> {
 impl<E: Ord + Clone + Send + 'static> Network<E> {
     /// Changes how traffic from one end to another is treated from now on.
     pub fn set(&self, from: &E, to: &E, traffic: Traffic) {
-        self.directions.with(from, to, |direction| direction.send_replace(traffic));
+        self.directions
+            .with(from, to, |direction| direction.send_replace(traffic));
     }
 
     /// Opens every direction and removes all delays.
     pub fn heal(&self) {
-        let directions = self.directions.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let directions = self
+            .directions
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         for direction in directions.values() {
             direction.send_replace(Traffic::default());
         }
@@ -106,7 +114,12 @@ impl<E: Ord + Clone + Send + 'static> Network<E> {
         });
         let listener = listener.with_context(|| format!("cannot listen on {listen}"))?;
         let address = listener.local_addr()?;
-        let proxy = proxy::Proxy { directions: self.directions.clone(), to, target, client_lookup };
+        let proxy = proxy::Proxy {
+            directions: self.directions.clone(),
+            to,
+            target,
+            client_lookup,
+        };
         self.proxies.spawn("network proxy", proxy.run(listener));
         Ok(address)
     }

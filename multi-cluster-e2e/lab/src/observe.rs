@@ -18,7 +18,12 @@ pub struct Observer {
 impl Observer {
     /// Creates the client.
     pub fn new() -> anyhow::Result<Self> {
-        Ok(Self { http: reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build()? })
+        Ok(Self {
+            http: reqwest::Client::builder()
+                .no_proxy()
+                .timeout(REQUEST_TIMEOUT)
+                .build()?,
+        })
     }
 
     /// Succeeds if a daemon is ready. The error contains its response.
@@ -34,16 +39,33 @@ impl Observer {
 
     /// The sum of a metric over all label sets that contain `labels`, a part of the text between the braces. Empty:
     /// all label sets.
-    pub async fn metric(&self, address: SocketAddr, name: &str, labels: &str) -> anyhow::Result<f64> {
-        Ok(sum_metric(&self.get(address, "/metrics").await?, name, labels))
+    pub async fn metric(
+        &self,
+        address: SocketAddr,
+        name: &str,
+        labels: &str,
+    ) -> anyhow::Result<f64> {
+        Ok(sum_metric(
+            &self.get(address, "/metrics").await?,
+            name,
+            labels,
+        ))
     }
 
     /// The body of any page. An error unless the status is 2xx.
     pub async fn get(&self, address: SocketAddr, path: &str) -> anyhow::Result<String> {
         let url = format!("http://{address}{path}");
-        let response = self.http.get(&url).send().await.with_context(|| format!("no response from {url}"))?;
+        let response = self
+            .http
+            .get(&url)
+            .send()
+            .await
+            .with_context(|| format!("no response from {url}"))?;
         let status = response.status();
-        let text = response.text().await.with_context(|| format!("the response of {url} was interrupted"))?;
+        let text = response
+            .text()
+            .await
+            .with_context(|| format!("the response of {url} was interrupted"))?;
         if !status.is_success() {
             bail!("{url} returned {status}: {}", text.trim());
         }
@@ -59,7 +81,10 @@ fn sum_metric(text: &str, name: &str, labels: &str) -> f64 {
             None if rest.starts_with(' ') => ("", rest),
             None => return None,
         };
-        found.contains(labels).then(|| number.trim().parse().ok()).flatten()
+        found
+            .contains(labels)
+            .then(|| number.trim().parse().ok())
+            .flatten()
     };
     text.lines().filter_map(value).sum()
 }

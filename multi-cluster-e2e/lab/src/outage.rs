@@ -5,9 +5,15 @@ use crate::wan::{LinkChange, LinkStatus};
 
 /// Sets the status of the links from `cluster` to all other clusters and to the servers.
 pub fn set_links(lab: &Lab, cluster: &str, status: LinkStatus) -> anyhow::Result<()> {
-    let others = lab.topology().clusters.iter().map(|it| it.id.as_str()).filter(|id| *id != cluster);
+    let others = lab
+        .topology()
+        .clusters
+        .iter()
+        .map(|it| it.id.as_str())
+        .filter(|id| *id != cluster);
     for other in others.chain(["servers"]) {
-        lab.wan()?.change([cluster, other], &LinkChange::Status(status))?;
+        lab.wan()?
+            .change([cluster, other], &LinkChange::Status(status))?;
     }
     Ok(())
 }
@@ -33,5 +39,8 @@ pub async fn restore_cluster(lab: &Lab, cluster: &str) -> anyhow::Result<()> {
 
 fn daemons(lab: &Lab, cluster: &str) -> Vec<String> {
     let names = ["agent", "gateway", "ingress"].map(|daemon| format!("{cluster}-{daemon}"));
-    names.into_iter().filter(|name| lab.process(name).is_ok()).collect()
+    names
+        .into_iter()
+        .filter(|name| lab.process(name).is_ok())
+        .collect()
 }

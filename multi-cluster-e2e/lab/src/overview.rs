@@ -11,7 +11,9 @@ use crate::topology::{SERVICE_PORT, Topology};
 
 /// The path with which this program was called, for commands that the user can paste.
 pub fn this_program() -> String {
-    std::env::args().next().unwrap_or_else(|| "isthmus-lab".to_owned())
+    std::env::args()
+        .next()
+        .unwrap_or_else(|| "isthmus-lab".to_owned())
 }
 
 /// The whole overview. Every command in it begins with `program`.
@@ -20,7 +22,11 @@ pub fn text(state: &LabState, program: &str) -> String {
     let root = state.root();
     out += "\nKubernetes manifests (edit and save them; changes apply at once):\n";
     for cluster in &state.topology.clusters {
-        out += &format!("  {:<10} {}\n", cluster.id.as_str(), cluster.manifests.display());
+        out += &format!(
+            "  {:<10} {}\n",
+            cluster.id.as_str(),
+            cluster.manifests.display()
+        );
     }
     let dir = format!(" --dir {}", root.display());
     out += "\nTry:\n";
@@ -28,7 +34,12 @@ pub fn text(state: &LabState, program: &str) -> String {
         out += &format!("  {program} {command}{dir}{flags}\n");
     }
     let isthmus = Path::new(program).with_file_name("isthmus");
-    let servers: Vec<String> = state.topology.api_addresses().iter().map(ToString::to_string).collect();
+    let servers: Vec<String> = state
+        .topology
+        .api_addresses()
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     let identity = Layout::admin_of(root);
     out += &format!(
         "  {} --servers {} --identity {} status\n",
@@ -37,7 +48,10 @@ pub fn text(state: &LabState, program: &str) -> String {
         identity.display()
     );
     let prometheus = Layout::prometheus_of(root);
-    out += &format!("\nPrometheus configuration for all metrics: {}\n", prometheus.display());
+    out += &format!(
+        "\nPrometheus configuration for all metrics: {}\n",
+        prometheus.display()
+    );
     let kept = if state.removed_at_end {
         "is removed when the lab ends (use `up --dir DIR` to keep it)"
     } else {
@@ -62,8 +76,15 @@ fn examples(topology: &Topology) -> Vec<Example> {
         let (east, west) = (&first.id, &second.id);
         add(format!("curl {east} http://{echo}:{SERVICE_PORT}/"), "");
         if first.envoy.is_some() {
-            add(format!("curl {east} http://{echo}:{SERVICE_PORT}/"), " --envoy");
-            for (service, path) in [("whoami", "canary"), ("whoami", "fault"), (GUARDED, "admin")] {
+            add(
+                format!("curl {east} http://{echo}:{SERVICE_PORT}/"),
+                " --envoy",
+            );
+            for (service, path) in [
+                ("whoami", "canary"),
+                ("whoami", "fault"),
+                (GUARDED, "admin"),
+            ] {
                 add(
                     format!(
                         "curl {east} http://{service}.{NAMESPACE}.svc.clusterset.local:{SERVICE_PORT}/{path}"
@@ -95,20 +116,34 @@ fn processes(state: &LabState) -> String {
             Some(Status::Exited { how }) => format!("exited ({how})"),
             None => "not started".to_owned(),
         };
-        let page = http.map(|address| format!("http://{address}/status")).unwrap_or_default();
+        let page = http
+            .map(|address| format!("http://{address}/status"))
+            .unwrap_or_default();
         rows.push([name, status, addresses, page]);
     };
     for server in &state.topology.servers {
-        row(server.name(), format!("gRPC {}, Raft {}", server.api, server.raft), Some(server.http));
+        row(
+            server.name(),
+            format!("gRPC {}, Raft {}", server.api, server.raft),
+            Some(server.http),
+        );
     }
     for cluster in &state.topology.clusters {
-        row(cluster.agent_name(), format!("DNS {}", cluster.dns), Some(cluster.agent_http));
+        row(
+            cluster.agent_name(),
+            format!("DNS {}", cluster.dns),
+            Some(cluster.agent_http),
+        );
         let role = match &cluster.connectivity {
             Some(connectivity) if !connectivity.inbound => " (no inbound address)",
             Some(connectivity) if connectivity.relay => " (relay)",
             _ => "",
         };
-        let gateway = format!("mTLS {}{role}, VIPs {}", cluster.gateway, cluster.vip_view());
+        let gateway = format!(
+            "mTLS {}{role}, VIPs {}",
+            cluster.gateway,
+            cluster.vip_view()
+        );
         row(cluster.gateway_name(), gateway, Some(cluster.gateway_http));
         if let Some(envoy) = &cluster.envoy {
             let addresses = format!("HTTP proxy {}, admin {}", envoy.outbound, envoy.admin);
@@ -123,8 +158,13 @@ fn processes(state: &LabState) -> String {
 
 /// Pads each column to its widest cell, except the last.
 fn table(rows: &[[String; 4]]) -> String {
-    let width =
-        |column: usize| rows.iter().filter_map(|row| row.get(column)).map(String::len).max().unwrap_or(0);
+    let width = |column: usize| {
+        rows.iter()
+            .filter_map(|row| row.get(column))
+            .map(String::len)
+            .max()
+            .unwrap_or(0)
+    };
     let [a, b, c] = [width(0), width(1), width(2)];
     let mut out = String::new();
     for [name, state, addresses, page] in rows {
@@ -141,7 +181,13 @@ mod tests {
     #[test]
     fn table_aligns_columns() {
         let row = |cells: [&str; 4]| cells.map(str::to_owned);
-        let text = table(&[row(["NAME", "STATE", "ADDRESS", "PAGE"]), row(["longer-name", "x", "y", ""])]);
-        assert_eq!(text, "NAME         STATE  ADDRESS  PAGE\nlonger-name  x      y\n");
+        let text = table(&[
+            row(["NAME", "STATE", "ADDRESS", "PAGE"]),
+            row(["longer-name", "x", "y", ""]),
+        ]);
+        assert_eq!(
+            text,
+            "NAME         STATE  ADDRESS  PAGE\nlonger-name  x      y\n"
+        );
     }
 }

@@ -12,7 +12,8 @@ use crate::loopback::LoopbackBlock;
 use crate::ports::{PortChoice, Ports};
 use crate::samples::samples;
 use crate::topology::{
-    CLUSTERSET, LabBackend, LabCluster, LabConnectivity, LabEnvoy, LabServer, Topology, Trust, router_address,
+    CLUSTERSET, LabBackend, LabCluster, LabConnectivity, LabEnvoy, LabServer, Topology, Trust,
+    router_address,
 };
 use crate::wan::{LinkMode, WanSpec};
 
@@ -58,7 +59,10 @@ pub struct LabSpec {
 impl Default for LabSpec {
     /// Three servers and the clusters east, west and south, without Envoys.
     fn default() -> Self {
-        let clusters = ["east", "west", "south"].iter().filter_map(|id| id.parse().ok()).collect();
+        let clusters = ["east", "west", "south"]
+            .iter()
+            .filter_map(|id| id.parse().ok())
+            .collect();
         let (trust, wan) = (Trust::Separate, WanSpec::default());
         Self {
             servers: 3,
@@ -89,13 +93,22 @@ impl LabSpec {
     fn validate_paths(&self) -> anyhow::Result<()> {
         for (option, ids) in [("--nat", &self.nat), ("--relay", &self.relays)] {
             for id in ids {
-                ensure!(self.clusters.contains(id), "{option} names {id}: add it to --clusters");
+                ensure!(
+                    self.clusters.contains(id),
+                    "{option} names {id}: add it to --clusters"
+                );
             }
         }
         for id in &self.relays {
-            ensure!(!self.nat.contains(id), "the relay {id} needs an inbound address: remove it from --nat");
+            ensure!(
+                !self.nat.contains(id),
+                "the relay {id} needs an inbound address: remove it from --nat"
+            );
         }
-        ensure!(!self.real_nat || self.links != LinkMode::Proxy, "real NAT needs links with real packets");
+        ensure!(
+            !self.real_nat || self.links != LinkMode::Proxy,
+            "real NAT needs links with real packets"
+        );
         ensure!(
             self.published_port.is_none() || !self.has_links(),
             "links need one IP address for all daemons"
@@ -122,7 +135,10 @@ pub fn plan(
         spec.clusters.len()
     );
     for (index, id) in spec.clusters.iter().enumerate() {
-        ensure!(!spec.clusters.iter().take(index).any(|other| other == id), "--clusters names {id} twice");
+        ensure!(
+            !spec.clusters.iter().take(index).any(|other| other == id),
+            "--clusters names {id} twice"
+        );
     }
     spec.validate_paths()?;
     let blocks = LoopbackBlock::reserve(spec.clusters.len(), spec.ports)?;
@@ -136,14 +152,17 @@ pub fn plan(
         LinkMode::Proxy => ports.pick(local, proxy_port).map(Some),
         LinkMode::Packets | LinkMode::Emulator => {
             sites += 1;
-            Ok(Some((router_address(first_block.octet(), sites), real.port()).into()))
+            Ok(Some(
+                (router_address(first_block.octet(), sites), real.port()).into(),
+            ))
         }
     };
     let mut hosts = 1;
     let mut publish = |address: SocketAddr| {
         hosts += 1;
         let ip = Ipv4Addr::new(127, first_block.octet(), 253, hosts);
-        spec.published_port.map_or(address, |port| (ip, port).into())
+        spec.published_port
+            .map_or(address, |port| (ip, port).into())
     };
     let mut servers = Vec::new();
     for id in 1..=u16::try_from(spec.servers)? {
@@ -166,21 +185,41 @@ pub fn plan(
             cluster.connectivity = Some(LabConnectivity {
                 inbound: !spec.nat.contains(id),
                 relay: spec.relays.contains(id),
-                relays: spec.relays.iter().filter(|relay| *relay != id).cloned().collect(),
+                relays: spec
+                    .relays
+                    .iter()
+                    .filter(|relay| *relay != id)
+                    .cloned()
+                    .collect(),
                 internal: ports.pick(local, shifted(15445, index))?,
             });
         }
-        cluster.envoy = if spec.envoy { Some(plan_envoy(&mut ports, local, index)?) } else { None };
-        cluster.global_dns = spec.global_dns.then(|| ports.pick(local, shifted(15054, index))).transpose()?;
-        cluster.backends = match previous.and_then(|previous| previous.clusters.iter().find(|c| &c.id == id))
-        {
-            _ if !spec.samples => Vec::new(),
-            Some(earlier) => earlier.backends.clone(),
-            None => plan_backends(&mut ports, index, id, block.octet(), &spec.clusters)?,
+        cluster.envoy = if spec.envoy {
+            Some(plan_envoy(&mut ports, local, index)?)
+        } else {
+            None
         };
+        cluster.global_dns = spec
+            .global_dns
+            .then(|| ports.pick(local, shifted(15054, index)))
+            .transpose()?;
+        cluster.backends =
+            match previous.and_then(|previous| previous.clusters.iter().find(|c| &c.id == id)) {
+                _ if !spec.samples => Vec::new(),
+                Some(earlier) => earlier.backends.clone(),
+                None => plan_backends(&mut ports, index, id, block.octet(), &spec.clusters)?,
+            };
         clusters.push(cluster);
     }
-    Ok((Topology { clusterset: CLUSTERSET.parse()?, trust: spec.trust, servers, clusters }, blocks))
+    Ok((
+        Topology {
+            clusterset: CLUSTERSET.parse()?,
+            trust: spec.trust,
+            servers,
+            clusters,
+        },
+        blocks,
+    ))
 }
 
 /// The address on which the daemons listen. Labs with random ports use an address from their own block, so that no
@@ -226,7 +265,9 @@ fn plan_cluster(
 fn plan_envoy(ports: &mut Ports, local: IpAddr, index: usize) -> anyhow::Result<LabEnvoy> {
     Ok(LabEnvoy {
         outbound: ports.pick(local, shifted(15001, index))?,
-        inbound: (index == 1).then(|| ports.pick(local, shifted(15006, index))).transpose()?,
+        inbound: (index == 1)
+            .then(|| ports.pick(local, shifted(15006, index)))
+            .transpose()?,
         admin: ports.pick(local, shifted(15000, index))?,
     })
 }
@@ -272,12 +313,27 @@ mod tests {
     fn all_addresses_are_distinct() {
         let (_dir, layout) = layout();
         let wan = "east-west=80ms".parse().unwrap();
-        let spec = LabSpec { envoy: true, wan, ports: PortChoice::Random, ..LabSpec::default() };
+        let spec = LabSpec {
+            envoy: true,
+            wan,
+            ports: PortChoice::Random,
+            ..LabSpec::default()
+        };
         let (topology, _blocks) = plan(&spec, &layout, None).unwrap();
         let mut all = Vec::new();
-        all.extend(topology.servers.iter().flat_map(|s| [s.api, s.raft, s.http, s.link_proxy.unwrap()]));
+        all.extend(
+            topology
+                .servers
+                .iter()
+                .flat_map(|s| [s.api, s.raft, s.http, s.link_proxy.unwrap()]),
+        );
         for cluster in &topology.clusters {
-            all.extend([cluster.dns, cluster.agent_http, cluster.gateway, cluster.gateway_http]);
+            all.extend([
+                cluster.dns,
+                cluster.agent_http,
+                cluster.gateway,
+                cluster.gateway_http,
+            ]);
             all.extend(cluster.link_proxy);
             all.extend(cluster.envoy.iter().flat_map(|e| [e.outbound, e.admin]));
             all.extend(cluster.backends.iter().map(|b| b.address));
@@ -290,20 +346,51 @@ mod tests {
     fn invalid_options_are_error() {
         let (_dir, layout) = layout();
         let error = |spec: LabSpec| plan(&spec, &layout, None).unwrap_err().to_string();
-        assert!(error(LabSpec { servers: 2, ..LabSpec::default() }).contains("must be odd"));
-        assert!(error(LabSpec { clusters: vec![], ..LabSpec::default() }).contains("1 to 10 clusters"));
+        assert!(
+            error(LabSpec {
+                servers: 2,
+                ..LabSpec::default()
+            })
+            .contains("must be odd")
+        );
+        assert!(
+            error(LabSpec {
+                clusters: vec![],
+                ..LabSpec::default()
+            })
+            .contains("1 to 10 clusters")
+        );
         let twice = vec!["east".parse().unwrap(), "east".parse().unwrap()];
-        assert!(error(LabSpec { clusters: twice, ..LabSpec::default() }).contains("east twice"));
+        assert!(
+            error(LabSpec {
+                clusters: twice,
+                ..LabSpec::default()
+            })
+            .contains("east twice")
+        );
         let only = |id: &str| vec![id.parse().unwrap()];
-        assert!(error(LabSpec { nat: only("north"), ..LabSpec::default() }).contains("--nat names north"));
-        let hidden_relay = LabSpec { nat: only("west"), relays: only("west"), ..LabSpec::default() };
+        assert!(
+            error(LabSpec {
+                nat: only("north"),
+                ..LabSpec::default()
+            })
+            .contains("--nat names north")
+        );
+        let hidden_relay = LabSpec {
+            nat: only("west"),
+            relays: only("west"),
+            ..LabSpec::default()
+        };
         assert!(error(hidden_relay).contains("needs an inbound address"));
     }
 
     #[test]
     fn reused_directory_keeps_backend_addresses() {
         let (_dir, layout) = layout();
-        let spec = LabSpec { ports: PortChoice::Random, ..LabSpec::default() };
+        let spec = LabSpec {
+            ports: PortChoice::Random,
+            ..LabSpec::default()
+        };
         let (first, blocks) = plan(&spec, &layout, None).unwrap();
         drop(blocks);
         let (second, _blocks) = plan(&spec, &layout, Some(&first)).unwrap();

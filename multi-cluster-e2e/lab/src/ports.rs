@@ -31,7 +31,10 @@ pub struct Ports {
 impl Ports {
     /// Creates an empty assignment.
     pub fn new(choice: PortChoice) -> Self {
-        Self { choice, assigned: BTreeSet::new() }
+        Self {
+            choice,
+            assigned: BTreeSet::new(),
+        }
     }
 
     /// Returns a free port of `ip`: with default ports `preferred`, if it is free. A port is free if both TCP and UDP

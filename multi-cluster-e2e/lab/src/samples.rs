@@ -35,17 +35,29 @@ pub enum ExportTo {
 /// The sample services of the cluster at `index` of `clusters`. The checks call from the first cluster to the second;
 /// one service is exported only to the third.
 pub fn samples(index: usize, clusters: &[ClusterId]) -> Vec<Sample> {
-    let service = |name, export_to| Sample { name, pods: 1, headless: false, export_to };
+    let service = |name, export_to| Sample {
+        name,
+        pods: 1,
+        headless: false,
+        export_to,
+    };
     match index {
         0 => vec![service("whoami", ExportTo::AllClusters)],
         1 => vec![
             service("echo", ExportTo::AllClusters),
             service("whoami", ExportTo::AllClusters),
             service("private", ExportTo::NoCluster),
-            Sample { name: "peers", pods: 2, headless: true, export_to: ExportTo::AllClusters },
+            Sample {
+                name: "peers",
+                pods: 2,
+                headless: true,
+                export_to: ExportTo::AllClusters,
+            },
             service(
                 "reports",
-                clusters.get(2).map_or(ExportTo::NoCluster, |third| ExportTo::Cluster(third.clone())),
+                clusters.get(2).map_or(ExportTo::NoCluster, |third| {
+                    ExportTo::Cluster(third.clone())
+                }),
             ),
         ],
         _ => vec![service("counter", ExportTo::AllClusters)],

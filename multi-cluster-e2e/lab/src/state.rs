@@ -75,8 +75,8 @@ impl LabState {
                 dir.display()
             )
         })?;
-        let state: Self =
-            serde_json::from_str(&text).with_context(|| format!("cannot parse {}", path.display()))?;
+        let state: Self = serde_json::from_str(&text)
+            .with_context(|| format!("cannot parse {}", path.display()))?;
         if state.version != VERSION {
             bail!(
                 "{} has version {}, but this isthmus-lab needs {VERSION}: start the lab again",
@@ -96,7 +96,10 @@ impl LabState {
 
 /// Replaces a file atomically, by rename, so that no reader sees a partial file.
 pub fn write_atomically(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
-    let name = path.file_name().context("the path has no file name")?.to_string_lossy();
+    let name = path
+        .file_name()
+        .context("the path has no file name")?
+        .to_string_lossy();
     // The temporary file is hidden and has another extension, so that directory watchers ignore it.
     let temporary = path.with_file_name(format!(".{name}.{:08x}~", rand::random::<u32>()));
     std::fs::write(&temporary, bytes)

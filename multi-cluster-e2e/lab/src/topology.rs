@@ -124,12 +124,17 @@ impl LabCluster {
 
     /// Whether other clusters can connect to its gateway.
     pub fn has_inbound(&self) -> bool {
-        self.connectivity.as_ref().is_none_or(|connectivity| connectivity.inbound)
+        self.connectivity
+            .as_ref()
+            .is_none_or(|connectivity| connectivity.inbound)
     }
 
     /// False if both are behind NAT without a relay.
     pub fn has_path_to(&self, exporter: &Self) -> bool {
-        let has_relay = exporter.connectivity.as_ref().is_some_and(|it| !it.relays.is_empty());
+        let has_relay = exporter
+            .connectivity
+            .as_ref()
+            .is_some_and(|it| !it.relays.is_empty());
         self.id == exporter.id || self.has_inbound() || exporter.has_inbound() || has_relay
     }
 
@@ -223,10 +228,16 @@ impl LabBackend {
 impl Topology {
     /// Finds a cluster by name.
     pub fn cluster(&self, name: &str) -> anyhow::Result<&LabCluster> {
-        self.clusters.iter().find(|c| c.id.as_str() == name).ok_or_else(|| {
-            let known: Vec<&str> = self.clusters.iter().map(|c| c.id.as_str()).collect();
-            anyhow::anyhow!("this lab has no cluster {name:?}; it has {}", known.join(", "))
-        })
+        self.clusters
+            .iter()
+            .find(|c| c.id.as_str() == name)
+            .ok_or_else(|| {
+                let known: Vec<&str> = self.clusters.iter().map(|c| c.id.as_str()).collect();
+                anyhow::anyhow!(
+                    "this lab has no cluster {name:?}; it has {}",
+                    known.join(", ")
+                )
+            })
     }
 
     /// The API addresses of all servers.

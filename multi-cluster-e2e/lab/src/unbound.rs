@@ -21,8 +21,15 @@ pub fn locate() -> Option<PathBuf> {
 
 /// Starts unbound as a process of the lab, and returns its address.
 pub async fn start(lab: &Lab, program: PathBuf) -> anyhow::Result<SocketAddr> {
-    let servers = Vec::from_iter(lab.topology().clusters.iter().filter_map(|cluster| cluster.global_dns));
-    let first = servers.first().context("the lab has no authoritative name servers")?;
+    let servers = Vec::from_iter(
+        lab.topology()
+            .clusters
+            .iter()
+            .filter_map(|cluster| cluster.global_dns),
+    );
+    let first = servers
+        .first()
+        .context("the lab has no authoritative name servers")?;
     let address = Ports::new(PortChoice::Random).pick(first.ip(), 0)?;
     let file = lab.layout().root().join("unbound.conf");
     std::fs::write(&file, config(address, &servers))?;
@@ -34,8 +41,10 @@ pub async fn start(lab: &Lab, program: PathBuf) -> anyhow::Result<SocketAddr> {
 /// No query leaves the machine: unbound sends from a loopback address, and a stub zone replaces its built-in root hints.
 fn config(address: SocketAddr, servers: &[SocketAddr]) -> String {
     let (ip, port) = (address.ip(), address.port());
-    let stubs: String =
-        servers.iter().map(|it| format!("  stub-addr: {}@{}\n", it.ip(), it.port())).collect();
+    let stubs: String = servers
+        .iter()
+        .map(|it| format!("  stub-addr: {}@{}\n", it.ip(), it.port()))
+        .collect();
     format!(
         r#"server:
   interface: {ip}@{port}

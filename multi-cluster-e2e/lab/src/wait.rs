@@ -43,7 +43,10 @@ where
     loop {
         let left = timeout.saturating_sub(started.elapsed());
         if left.is_zero() {
-            bail!("timed out after {} ms waiting for {what}; last state: {last_state}", timeout.as_millis());
+            bail!(
+                "timed out after {} ms waiting for {what}; last state: {last_state}",
+                timeout.as_millis()
+            );
         }
         match tokio::time::timeout(left, poll()).await {
             Ok(Ok(Condition::Met(value))) => return Ok((value, started.elapsed())),
@@ -66,13 +69,21 @@ mod tests {
             .await
             .unwrap_err()
             .to_string();
-        assert_eq!(error, "timed out after 20 ms waiting for all pods to be ready; last state: 1 of 3 ready");
+        assert_eq!(
+            error,
+            "timed out after 20 ms waiting for all pods to be ready; last state: 1 of 3 ready"
+        );
     }
 
     #[tokio::test]
     async fn poll_error_ends_the_wait() {
         let poll = || async { Err::<Condition<()>, _>(anyhow::anyhow!("the process exited")) };
-        let error = wait_until("all pods to be ready", Duration::from_secs(60), poll).await.unwrap_err();
-        assert_eq!(format!("{error:#}"), "while waiting for all pods to be ready: the process exited");
+        let error = wait_until("all pods to be ready", Duration::from_secs(60), poll)
+            .await
+            .unwrap_err();
+        assert_eq!(
+            format!("{error:#}"),
+            "while waiting for all pods to be ready: the process exited"
+        );
     }
 }

@@ -61,19 +61,30 @@ impl Wan {
         topology: &Topology,
         processes: &Weak<Supervisor>,
     ) -> anyhow::Result<Self> {
-        let clusters: Vec<ClusterId> = topology.clusters.iter().map(|cluster| cluster.id.clone()).collect();
+        let clusters: Vec<ClusterId> = topology
+            .clusters
+            .iter()
+            .map(|cluster| cluster.id.clone())
+            .collect();
         let mut sites = Site::all(&clusters);
         let transport = match spec.links.shaper() {
             None => Transport::start_proxies(&sites, topology, processes)?,
             Some(shaper) => {
-                sites.extend(topology.servers.iter().map(|server| Site::Server(server.name())));
+                sites.extend(
+                    topology
+                        .servers
+                        .iter()
+                        .map(|server| Site::Server(server.name())),
+                );
                 Transport::route_loopback(&sites, topology, processes, shaper)?
             }
         };
         // The router knows sites by their index, and the clusters come first.
         for (site, cluster) in topology.clusters.iter().enumerate() {
             if spec.real_nat && !cluster.has_inbound() {
-                transport.router()?.add_nat(site, cluster.advertised_address().ip())?;
+                transport
+                    .router()?
+                    .add_nat(site, cluster.advertised_address().ip())?;
             }
         }
         Self::new(&spec.wan, sites, transport)
@@ -87,7 +98,10 @@ impl Wan {
         interface: &str,
         nodes: &[(ClusterId, IpAddr)],
     ) -> anyhow::Result<Self> {
-        let mut sites: Vec<Site> = nodes.iter().map(|(cluster, _)| Site::Cluster(cluster.clone())).collect();
+        let mut sites: Vec<Site> = nodes
+            .iter()
+            .map(|(cluster, _)| Site::Cluster(cluster.clone()))
+            .collect();
         sites.sort();
         sites.dedup();
         let transport = Transport::route_ingress(&sites, local, interface, nodes)?;
@@ -108,11 +122,19 @@ impl Wan {
                 }
             }
         }
-        links.extend(spec.links(&sites)?.into_iter().map(|(ends, quality)| (ends, Link::new(quality))));
+        links.extend(
+            spec.links(&sites)?
+                .into_iter()
+                .map(|(ends, quality)| (ends, Link::new(quality))),
+        );
         for (ends, link) in &links {
             transport.apply(&sites, ends, link)?;
         }
-        Ok(Self { sites, transport, links: Mutex::new(links) })
+        Ok(Self {
+            sites,
+            transport,
+            links: Mutex::new(links),
+        })
     }
 
     /// Changes the links between two ends and returns their new states.
@@ -121,7 +143,10 @@ impl Wan {
         let mut states = Vec::new();
         for [from, to] in resolve(&self.sites, ends)? {
             let ends = sorted([from.clone(), to]);
-            let mut link = links.get(&ends).context("each resolved link has a state")?.clone();
+            let mut link = links
+                .get(&ends)
+                .context("each resolved link has a state")?
+                .clone();
             link.change(change, from);
             self.transport.apply(&self.sites, &ends, &link)?;
             states.push(link.state(&ends));
@@ -132,7 +157,10 @@ impl Wan {
 
     /// The present state of all links.
     pub fn links(&self) -> Vec<LinkState> {
-        self.lock().iter().map(|(ends, link)| link.state(ends)).collect()
+        self.lock()
+            .iter()
+            .map(|(ends, link)| link.state(ends))
+            .collect()
     }
 
     /// The open connections between two ends, the busiest direction first. An error without real packets.
@@ -141,10 +169,20 @@ impl Wan {
         for [one, other] in resolve(&self.sites, ends)? {
             let link = direction(&self.sites, &one, &other)?;
             for flow in self.transport.router()?.flows(link) {
-                let sites = if flow.direction == link { [&one, &other] } else { [&other, &one] };
+                let sites = if flow.direction == link {
+                    [&one, &other]
+                } else {
+                    [&other, &one]
+                };
                 let ([from, to], [from_port, to_port]) =
                     (sites.map(|site| site.as_str().to_owned()), flow.ports);
-                states.push(FlowState { from, from_port, to, to_port, bytes: flow.bytes });
+                states.push(FlowState {
+                    from,
+                    from_port,
+                    to,
+                    to_port,
+                    bytes: flow.bytes,
+                });
             }
         }
         states.sort_by_key(|state| Reverse(state.bytes));
@@ -156,7 +194,10 @@ impl Wan {
     pub fn kill_connection(&self, ends: [&str; 2], port: u16) -> anyhow::Result<()> {
         let mut found = false;
         for [one, other] in resolve(&self.sites, ends)? {
-            found |= self.transport.router()?.kill(direction(&self.sites, &one, &other)?, port);
+            found |= self
+                .transport
+                .router()?
+                .kill(direction(&self.sites, &one, &other)?, port);
         }
         if !found {
             bail!(
@@ -175,7 +216,10 @@ impl Wan {
             (Ok(router), Some(site)) => router.flush_nat(site)?,
             _ => false,
         };
-        ensure!(flushed, "{cluster} is not behind real NAT: start the lab as root with `--nat {cluster}`");
+        ensure!(
+            flushed,
+            "{cluster} is not behind real NAT: start the lab as root with `--nat {cluster}`"
+        );
         Ok(())
     }
 

@@ -72,8 +72,9 @@ fn filters(source: &IpAddr) -> Vec<String> {
         return vec![format!("protocol ip u32 match ip src {source}/32")];
     }
     // Only TCP and UDP: neighbor discovery must stay on its interface.
-    let filter =
-        |protocol| format!("protocol ipv6 u32 match ip6 src {source}/128 match ip6 protocol {protocol} 0xff");
+    let filter = |protocol| {
+        format!("protocol ipv6 u32 match ip6 src {source}/128 match ip6 protocol {protocol} 0xff")
+    };
     [6, 17].map(filter).into()
 }
 

@@ -31,18 +31,26 @@ pub(crate) struct Classifier {
 
 impl Classifier {
     pub(crate) fn start(lookup: DirectionLookup) -> io::Result<Self> {
-        let ((requests, waiting), (classified, results)) = (sync_channel::<Syn>(BACKLOG), channel());
+        let ((requests, waiting), (classified, results)) =
+            (sync_channel::<Syn>(BACKLOG), channel());
         let (ready, mut notify) = UnixStream::pair()?;
         ready.set_nonblocking(true)?;
-        std::thread::Builder::new().name("classifier".to_owned()).spawn(move || {
-            for syn in waiting {
-                let direction = lookup(syn.segment.source, syn.segment.destination);
-                if classified.send((syn, direction)).is_err() || notify.write_all(&[0]).is_err() {
-                    return;
+        std::thread::Builder::new()
+            .name("classifier".to_owned())
+            .spawn(move || {
+                for syn in waiting {
+                    let direction = lookup(syn.segment.source, syn.segment.destination);
+                    if classified.send((syn, direction)).is_err() || notify.write_all(&[0]).is_err()
+                    {
+                        return;
+                    }
                 }
-            }
-        })?;
-        Ok(Self { requests, results, ready: Arc::new(ready) })
+            })?;
+        Ok(Self {
+            requests,
+            results,
+            ready: Arc::new(ready),
+        })
     }
 
     pub(crate) fn submit(&self, syn: Syn) {

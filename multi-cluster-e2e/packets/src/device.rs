@@ -20,11 +20,20 @@ pub(crate) struct Device {
 impl Device {
     pub(crate) fn create() -> anyhow::Result<Self> {
         // The kernel replaces %d with a free number.
-        let tun = DeviceBuilder::new().name("isthmus-wan%d").enable(false).build_sync();
+        let tun = DeviceBuilder::new()
+            .name("isthmus-wan%d")
+            .enable(false)
+            .build_sync();
         let tun = tun.context("cannot create a TUN device: links with real packets need root")?;
         tun.set_nonblocking(true)?;
-        let device = Self { name: tun.name()?, tun };
-        run(&format!("ip link set {} mtu {MTU} txqueuelen {QUEUE_PACKETS} up", device.name))?;
+        let device = Self {
+            name: tun.name()?,
+            tun,
+        };
+        run(&format!(
+            "ip link set {} mtu {MTU} txqueuelen {QUEUE_PACKETS} up",
+            device.name
+        ))?;
         Ok(device)
     }
 
@@ -65,7 +74,11 @@ pub(crate) fn run(command: &str) -> anyhow::Result<()> {
     let mut words = command.split_whitespace();
     let program = words.next().unwrap_or_default();
     let output = Command::new(program).args(words).output();
-    let package = if program == "nft" { "nftables" } else { "iproute2" };
+    let package = if program == "nft" {
+        "nftables"
+    } else {
+        "iproute2"
+    };
     let output = output.with_context(|| format!("cannot run {program}: install {package}"))?;
     ensure!(
         output.status.success(),

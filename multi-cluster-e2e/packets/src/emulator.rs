@@ -21,15 +21,25 @@ pub(crate) struct Emulator {
 impl Emulator {
     /// Accepts or drops a packet. `random` returns numbers from 0 to 1.
     pub(crate) fn send(&mut self, packet: &[u8], now: Instant, mut random: impl FnMut() -> f64) {
-        let Quality { round_trip, jitter, loss, bandwidth } = self.quality;
+        let Quality {
+            round_trip,
+            jitter,
+            loss,
+            bandwidth,
+        } = self.quality;
         let start = self.busy_until.unwrap_or(now).max(now);
         let is_full = start - now > self.quality.queue_time() || self.packets.len() >= MAX_PACKETS;
         if is_full || random() < loss.probability() {
             return;
         }
-        let sent = bandwidth.map_or(start, |bandwidth| start + bandwidth.transfer_time(packet.len()));
+        let sent = bandwidth.map_or(start, |bandwidth| {
+            start + bandwidth.transfer_time(packet.len())
+        });
         self.busy_until = Some(sent);
-        self.packets.push_back((sent + round_trip / 2 + jitter.mul_f64(random()), packet.to_vec()));
+        self.packets.push_back((
+            sent + round_trip / 2 + jitter.mul_f64(random()),
+            packet.to_vec(),
+        ));
     }
 
     pub(crate) fn next_arrival(&self) -> Option<Instant> {
@@ -38,7 +48,9 @@ impl Emulator {
 
     /// The next packet, if it has arrived.
     pub(crate) fn receive(&mut self, now: Instant) -> Option<Vec<u8>> {
-        self.packets.pop_front_if(|(arrival, _)| *arrival <= now).map(|(_, packet)| packet)
+        self.packets
+            .pop_front_if(|(arrival, _)| *arrival <= now)
+            .map(|(_, packet)| packet)
     }
 }
 
@@ -49,14 +61,20 @@ mod tests {
 
     /// Sends a packet of 1000 bytes for each random number, all at once. Returns the milliseconds at which they arrive.
     fn arrivals(quality: &str, random: &[f64]) -> Vec<u64> {
-        let mut emulator = Emulator { quality: quality.parse().unwrap(), ..Emulator::default() };
+        let mut emulator = Emulator {
+            quality: quality.parse().unwrap(),
+            ..Emulator::default()
+        };
         let start = Instant::now();
         for number in random {
             emulator.send(&[0; 1_000], start, || *number);
         }
         let mut arrivals = Vec::new();
         for millis in 0..1_000 {
-            while emulator.receive(start + Duration::from_millis(millis)).is_some() {
+            while emulator
+                .receive(start + Duration::from_millis(millis))
+                .is_some()
+            {
                 arrivals.push(millis);
             }
         }

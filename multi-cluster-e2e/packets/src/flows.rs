@@ -24,7 +24,10 @@ impl Direction {
     /// The other direction of the same link.
     #[must_use]
     pub fn reverse(self) -> Self {
-        Self { from: self.to, to: self.from }
+        Self {
+            from: self.to,
+            to: self.from,
+        }
     }
 }
 
@@ -59,16 +62,29 @@ pub(crate) struct Flows(HashMap<[SocketAddr; 2], Flow>);
 
 impl Flows {
     /// Replaces the flow of an earlier connection with the same addresses. Flows without a direction are not tracked.
-    pub(crate) fn open(&mut self, addresses: [SocketAddr; 2], direction: Option<Direction>, now: Instant) {
+    pub(crate) fn open(
+        &mut self,
+        addresses: [SocketAddr; 2],
+        direction: Option<Direction>,
+        now: Instant,
+    ) {
         self.0.remove(&addresses);
         let Some(direction) = direction else { return };
         if self.0.len() == self.0.capacity() {
-            self.0.retain(|_, flow| !flow.closed || now - flow.last_packet < KEEP_CLOSED);
+            self.0
+                .retain(|_, flow| !flow.closed || now - flow.last_packet < KEEP_CLOSED);
         }
         let ports = addresses.map(|address| address.port());
         self.0.insert(
             addresses,
-            Flow { direction, ports, bytes: 0, killed: false, closed: false, last_packet: now },
+            Flow {
+                direction,
+                ports,
+                bytes: 0,
+                killed: false,
+                closed: false,
+                last_packet: now,
+            },
         );
     }
 
@@ -89,6 +105,8 @@ impl Flows {
 
     /// The flows in both directions of a link.
     pub(crate) fn on_link(&mut self, link: Direction) -> impl Iterator<Item = &mut Flow> {
-        self.0.values_mut().filter(move |flow| flow.direction == link || flow.direction == link.reverse())
+        self.0
+            .values_mut()
+            .filter(move |flow| flow.direction == link || flow.direction == link.reverse())
     }
 }

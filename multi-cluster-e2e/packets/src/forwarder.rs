@@ -101,17 +101,25 @@ impl Forwarder {
     /// Forwards waiting packets. Call it again when one of the returned files is readable, or at the returned time.
     pub(crate) fn forward(&mut self, buffer: &mut [u8]) -> (Vec<Arc<dyn AsFd>>, Option<Instant>) {
         for _ in 0..BATCH {
-            let Some(packet) = self.device.receive(buffer) else { break };
+            let Some(packet) = self.device.receive(buffer) else {
+                break;
+            };
             self.accept(packet, Instant::now());
         }
-        while let Some((syn, direction)) = self.classifier.as_ref().and_then(Classifier::next_result) {
+        while let Some((syn, direction)) =
+            self.classifier.as_ref().and_then(Classifier::next_result)
+        {
             self.open_connection(syn, direction);
         }
         let mut files: Vec<Arc<dyn AsFd>> = vec![self.device.clone()];
         if let Some(classifier) = &self.classifier {
             files.push(classifier.ready.clone());
         }
-        let nats: Vec<_> = self.nats.values().map(|nat| (nat.inside.clone(), nat.outside.clone())).collect();
+        let nats: Vec<_> = self
+            .nats
+            .values()
+            .map(|nat| (nat.inside.clone(), nat.outside.clone()))
+            .collect();
         for (inside, outside) in nats {
             while let Some(reply) = inside.receive(buffer) {
                 self.accept(reply, Instant::now());
@@ -127,13 +135,19 @@ impl Forwarder {
         }
         let (now, mut next_arrival) = (Instant::now(), None);
         for (direction, queue) in &mut self.queues {
-            let exit = self.nats.get(&direction.from).map_or(&self.device, |nat| &nat.inside);
+            let exit = self
+                .nats
+                .get(&direction.from)
+                .map_or(&self.device, |nat| &nat.inside);
             match queue {
                 Queue::Emulator(emulator) => {
                     while let Some(packet) = emulator.receive(now) {
                         exit.send(&packet);
                     }
-                    next_arrival = next_arrival.into_iter().chain(emulator.next_arrival()).min();
+                    next_arrival = next_arrival
+                        .into_iter()
+                        .chain(emulator.next_arrival())
+                        .min();
                 }
                 Queue::Netem(netem) => {
                     while let Some(packet) = netem.device.receive(buffer) {
@@ -147,20 +161,30 @@ impl Forwarder {
     }
 
     fn accept(&mut self, packet: &mut [u8], now: Instant) {
-        let Some(headers) = Headers::parse(packet) else { return };
+        let Some(headers) = Headers::parse(packet) else {
+            return;
+        };
         let destination = headers.tcp.map(|segment| segment.destination.ip());
-        if let Some(nat) = self.nats.values().find(|nat| Some(nat.public) == destination) {
+        if let Some(nat) = self
+            .nats
+            .values()
+            .find(|nat| Some(nat.public) == destination)
+        {
             return nat.outside.send(packet);
         }
         match (headers.tcp, &self.classifier, &self.attachment) {
             (Some(segment), Some(classifier), _) if segment.opens_connection() => {
-                return classifier.submit(Syn { packet: packet.to_vec(), segment });
+                return classifier.submit(Syn {
+                    packet: packet.to_vec(),
+                    segment,
+                });
             }
             (Some(segment), _, Attachment::Ingress { sources, .. }) => {
                 let addresses = [segment.source, segment.destination];
                 // A connection can be older than the router.
                 if segment.opens_flow() || !self.flows.contains(&addresses) {
-                    self.flows.open(addresses, sources.get(&headers.source).copied(), now);
+                    self.flows
+                        .open(addresses, sources.get(&headers.source).copied(), now);
                 }
             }
             _ => {}
@@ -169,13 +193,31 @@ impl Forwarder {
     }
 
     /// Adds both flows of a connection between local processes.
-    fn open_connection(&mut self, Syn { mut packet, segment }: Syn, direction: Option<Direction>) {
+    fn open_connection(
+        &mut self,
+        Syn {
+            mut packet,
+            segment,
+        }: Syn,
+        direction: Option<Direction>,
+    ) {
         let now = Instant::now();
         let [client, server] = [segment.source, segment.destination];
-        let replies = [(client.ip(), server.port()).into(), (server.ip(), client.port()).into()];
+        let replies = [
+            (client.ip(), server.port()).into(),
+            (server.ip(), client.port()).into(),
+        ];
         self.flows.open([client, server], direction, now);
-        self.flows.open(replies, direction.map(Direction::reverse), now);
-        self.route(&mut packet, Headers { source: client.ip(), tcp: Some(segment) }, now);
+        self.flows
+            .open(replies, direction.map(Direction::reverse), now);
+        self.route(
+            &mut packet,
+            Headers {
+                source: client.ip(),
+                tcp: Some(segment),
+            },
+            now,
+        );
     }
 
     fn route(&mut self, packet: &mut [u8], Headers { source, tcp }: Headers, now: Instant) {
@@ -192,8 +234,13 @@ impl Forwarder {
             }
             Attachment::Ingress { sources, .. } => sources.get(&source).copied(),
         };
-        let Some(direction) = direction else { return self.device.send(packet) };
-        let exit = self.nats.get(&direction.from).map_or(&self.device, |nat| &nat.inside);
+        let Some(direction) = direction else {
+            return self.device.send(packet);
+        };
+        let exit = self
+            .nats
+            .get(&direction.from)
+            .map_or(&self.device, |nat| &nat.inside);
         match (self.faults.get(&direction).copied().flatten(), tcp) {
             (Some(Fault::DropAll), _) => return,
             (Some(Fault::DropSyn), Some(segment)) if segment.opens_connection() => return,

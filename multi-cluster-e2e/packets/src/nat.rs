@@ -24,18 +24,30 @@ impl Nat {
     /// Creates a NAT without state. `public` is an address in the /24 `subnet`.
     pub(crate) fn create(public: IpAddr, local: IpAddr, subnet: Ipv4Addr) -> anyhow::Result<Self> {
         // Only this thread and its child processes are in the namespace.
-        let creation = std::thread::Builder::new().name("nat".to_owned()).spawn(move || {
-            unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace: NAT needs root")?;
-            let (inside, outside) = (Arc::new(Device::create()?), Arc::new(Device::create()?));
-            run(&format!("nft {}", rules(&inside.name, public)))?;
-            for (device, network) in [(&inside, format!("{subnet}/24")), (&outside, local.to_string())] {
-                device.set_ipv4("route_localnet", "1")?;
-                device.set_ipv4("forwarding", "1")?;
-                run(&format!("ip route add {network} dev {}", device.name))?;
-            }
-            Ok(Self { public, inside, outside })
-        })?;
-        creation.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        let creation = std::thread::Builder::new()
+            .name("nat".to_owned())
+            .spawn(move || {
+                unshare(CloneFlags::CLONE_NEWNET)
+                    .context("cannot create a network namespace: NAT needs root")?;
+                let (inside, outside) = (Arc::new(Device::create()?), Arc::new(Device::create()?));
+                run(&format!("nft {}", rules(&inside.name, public)))?;
+                for (device, network) in [
+                    (&inside, format!("{subnet}/24")),
+                    (&outside, local.to_string()),
+                ] {
+                    device.set_ipv4("route_localnet", "1")?;
+                    device.set_ipv4("forwarding", "1")?;
+                    run(&format!("ip route add {network} dev {}", device.name))?;
+                }
+                Ok(Self {
+                    public,
+                    inside,
+                    outside,
+                })
+            })?;
+        creation
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 }
 
@@ -62,5 +74,10 @@ fn rules(inside: &str, public: IpAddr) -> String {
 /// Without root, TUN devices, iproute2 or nftables.
 pub fn check_nat_support() -> anyhow::Result<()> {
     let subnet = Ipv4Addr::new(127, 0, 1, 0);
-    Nat::create(Ipv4Addr::new(127, 0, 1, 1).into(), Ipv4Addr::LOCALHOST.into(), subnet).map(drop)
+    Nat::create(
+        Ipv4Addr::new(127, 0, 1, 1).into(),
+        Ipv4Addr::LOCALHOST.into(),
+        subnet,
+    )
+    .map(drop)
 }

@@ -19,7 +19,9 @@ pub(crate) struct Netem {
 impl Netem {
     /// Fails if the kernel lacks netem.
     pub(crate) fn create() -> anyhow::Result<Self> {
-        let netem = Self { device: Arc::new(Device::create()?) };
+        let netem = Self {
+            device: Arc::new(Device::create()?),
+        };
         netem.set(Quality::default())?;
         let name = &netem.device.name;
         run(&format!("tc qdisc add dev {name} ingress"))?;
@@ -30,23 +32,38 @@ impl Netem {
     }
 
     pub(crate) fn set(&self, quality: Quality) -> anyhow::Result<()> {
-        run(&format!("tc qdisc replace dev {} root handle 1: netem {}", self.device.name, options(quality)))
+        run(&format!(
+            "tc qdisc replace dev {} root handle 1: netem {}",
+            self.device.name,
+            options(quality)
+        ))
     }
 }
 
 fn options(quality: Quality) -> String {
-    let Quality { round_trip, jitter, loss, bandwidth } = quality;
+    let Quality {
+        round_trip,
+        jitter,
+        loss,
+        bandwidth,
+    } = quality;
     // The jitter of netem is a deviation to both sides.
     let (delay, deviation) = ((round_trip + jitter) / 2, jitter / 2);
     // The limit includes the packets on the wire.
     let limit = bandwidth.map_or(MAX_PACKETS, |bandwidth| {
-        let packets =
-            (delay + quality.queue_time()).as_nanos() / bandwidth.transfer_time(MTU).as_nanos().max(1);
-        usize::try_from(packets).unwrap_or(MAX_PACKETS).clamp(MIN_PACKETS, MAX_PACKETS)
+        let packets = (delay + quality.queue_time()).as_nanos()
+            / bandwidth.transfer_time(MTU).as_nanos().max(1);
+        usize::try_from(packets)
+            .unwrap_or(MAX_PACKETS)
+            .clamp(MIN_PACKETS, MAX_PACKETS)
     });
     // Without a rate, netem would keep the previous rate, and jitter would reorder packets.
     let rate = bandwidth.map_or_else(|| "1000gbit".to_owned(), |bandwidth| bandwidth.to_string());
-    format!("limit {limit} delay {}us {}us loss {loss} rate {rate}", delay.as_micros(), deviation.as_micros())
+    format!(
+        "limit {limit} delay {}us {}us loss {loss} rate {rate}",
+        delay.as_micros(),
+        deviation.as_micros()
+    )
 }
 
 #[cfg(test)]
@@ -56,8 +73,14 @@ mod tests {
     #[test]
     fn options_describe_one_direction() {
         for (quality, expected) in [
-            ("80ms,0.1%,300mbit", "limit 3000 delay 40000us 0us loss 0.1% rate 300mbit"),
-            ("80ms,+10ms", "limit 100000 delay 45000us 5000us loss 0% rate 1000gbit"),
+            (
+                "80ms,0.1%,300mbit",
+                "limit 3000 delay 40000us 0us loss 0.1% rate 300mbit",
+            ),
+            (
+                "80ms,+10ms",
+                "limit 100000 delay 45000us 5000us loss 0% rate 1000gbit",
+            ),
         ] {
             assert_eq!(options(quality.parse().unwrap()), expected);
         }

@@ -38,7 +38,12 @@ impl Headers {
         let v4 = |offset| field::<4>(packet, offset).map(IpAddr::from);
         let v6 = |offset| field::<16>(packet, offset).map(IpAddr::from);
         let (protocol, source, destination, offset) = match first >> 4 {
-            4 => (packet.get(9)?, v4(12)?, v4(16)?, usize::from(first & 0x0f) * 4),
+            4 => (
+                packet.get(9)?,
+                v4(12)?,
+                v4(16)?,
+                usize::from(first & 0x0f) * 4,
+            ),
             6 => (packet.get(6)?, v6(8)?, v6(24)?, 40),
             _ => return None,
         };
@@ -52,7 +57,10 @@ impl Headers {
             flags: *packet.get(offset + FLAGS)?,
             offset,
         };
-        Some(Self { source, tcp: Some(segment) })
+        Some(Self {
+            source,
+            tcp: Some(segment),
+        })
     }
 }
 

@@ -67,7 +67,11 @@ impl fmt::Display for Loss {
 pub struct Bandwidth(u64);
 
 /// The units of a bandwidth, the largest first.
-const RATES: [(&str, u64); 3] = [("gbit", 1_000_000_000), ("mbit", 1_000_000), ("kbit", 1_000)];
+const RATES: [(&str, u64); 3] = [
+    ("gbit", 1_000_000_000),
+    ("mbit", 1_000_000),
+    ("kbit", 1_000),
+];
 
 impl Bandwidth {
     /// The time to send this many bytes.
@@ -101,8 +105,11 @@ impl fmt::Display for Bandwidth {
 /// A time such as `80ms`, `1.5s` or `250us`, at most a minute.
 pub fn delay(text: &str) -> anyhow::Result<Duration> {
     let units = [("us", 0), ("ms", 3), ("s", 6)];
-    let micros = units.iter().find_map(|(unit, digits)| decimal(text.strip_suffix(unit)?, *digits));
-    let micros = micros.with_context(|| format!("{text:?} is not a time: write 80ms, 500us or 1.5s"))?;
+    let micros = units
+        .iter()
+        .find_map(|(unit, digits)| decimal(text.strip_suffix(unit)?, *digits));
+    let micros =
+        micros.with_context(|| format!("{text:?} is not a time: write 80ms, 500us or 1.5s"))?;
     let time = Duration::from_micros(micros);
     ensure!(
         time <= LONGEST,
@@ -125,7 +132,11 @@ pub fn format_delay(time: Duration) -> String {
 fn decimal(text: &str, digits: usize) -> Option<u64> {
     let (whole, part) = text.split_once('.').unwrap_or((text, ""));
     let digit = |c: char| c.is_ascii_digit();
-    if whole.is_empty() || !whole.chars().all(digit) || !part.chars().all(digit) || part.len() > digits {
+    if whole.is_empty()
+        || !whole.chars().all(digit)
+        || !part.chars().all(digit)
+        || part.len() > digits
+    {
         return None;
     }
     format!("{whole}{part:0<digits$}").parse().ok()
@@ -146,7 +157,10 @@ impl FromStr for Quality {
             } else {
                 round_trip.replace(delay(part)?).is_some()
             };
-            ensure!(!repeated, "{text:?} sets the same value twice, with {part:?}");
+            ensure!(
+                !repeated,
+                "{text:?} sets the same value twice, with {part:?}"
+            );
         }
         Ok(Self {
             round_trip: round_trip.unwrap_or_default(),
@@ -166,7 +180,8 @@ impl fmt::Display for Quality {
         if self.loss != Loss::default() {
             write!(f, ",{}", self.loss)?;
         }
-        self.bandwidth.map_or(Ok(()), |bandwidth| write!(f, ",{bandwidth}"))
+        self.bandwidth
+            .map_or(Ok(()), |bandwidth| write!(f, ",{bandwidth}"))
     }
 }
 

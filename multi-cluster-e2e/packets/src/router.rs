@@ -34,7 +34,11 @@ pub enum Shaper {
 impl Shaper {
     /// netem if the kernel has it, and otherwise the emulator.
     pub fn detect() -> Self {
-        if Netem::create().is_ok() { Self::Netem } else { Self::Emulator }
+        if Netem::create().is_ok() {
+            Self::Netem
+        } else {
+            Self::Emulator
+        }
     }
 }
 
@@ -57,30 +61,58 @@ impl Router {
     /// As [`check_support`](crate::check_support).
     pub fn start(attachment: Attachment, shaper: Shaper) -> anyhow::Result<Self> {
         let forwarder = Mutex::new(Forwarder::attach(attachment)?);
-        let shared = Arc::new(Shared { forwarder, stopped: AtomicBool::new(false) });
+        let shared = Arc::new(Shared {
+            forwarder,
+            stopped: AtomicBool::new(false),
+        });
         let running = Arc::clone(&shared);
-        let thread = std::thread::Builder::new().name("router".to_owned()).spawn(move || running.run())?;
-        Ok(Self { shaper, shared, thread: Some(thread) })
+        let thread = std::thread::Builder::new()
+            .name("router".to_owned())
+            .spawn(move || running.run())?;
+        Ok(Self {
+            shaper,
+            shared,
+            thread: Some(thread),
+        })
     }
 
     /// Changes one direction, which gets half of the round trip. Packets that are under way still arrive.
     ///
     /// # Errors
     /// If netem cannot be configured.
-    pub fn set(&self, direction: Direction, quality: Quality, fault: Option<Fault>) -> anyhow::Result<()> {
-        self.shared.lock().set(direction, quality, fault, self.shaper)
+    pub fn set(
+        &self,
+        direction: Direction,
+        quality: Quality,
+        fault: Option<Fault>,
+    ) -> anyhow::Result<()> {
+        self.shared
+            .lock()
+            .set(direction, quality, fault, self.shaper)
     }
 
     /// The open flows in both directions of a link that sent a packet in the last minute.
     pub fn flows(&self, link: Direction) -> Vec<Flow> {
-        self.shared.lock().flows.on_link(link).map(|flow| *flow).filter(Flow::is_active).collect()
+        self.shared
+            .lock()
+            .flows
+            .on_link(link)
+            .map(|flow| *flow)
+            .filter(Flow::is_active)
+            .collect()
     }
 
     /// Drops all further packets of the link's connections that have `port` at one end, as a NAT does when it loses its
     /// state. New connections work. Returns whether one of the connections was open.
     pub fn kill(&self, link: Direction, port: u16) -> bool {
         let mut was_open = false;
-        for flow in self.shared.lock().flows.on_link(link).filter(|flow| flow.ports.contains(&port)) {
+        for flow in self
+            .shared
+            .lock()
+            .flows
+            .on_link(link)
+            .filter(|flow| flow.ports.contains(&port))
+        {
             was_open |= flow.is_open();
             flow.killed = true;
         }
@@ -107,7 +139,9 @@ impl Router {
     /// # Errors
     /// As [`Self::add_nat`].
     pub fn flush_nat(&self, site: usize) -> anyhow::Result<bool> {
-        let Some(public) = self.shared.lock().nats.get(&site).map(|nat| nat.public) else { return Ok(false) };
+        let Some(public) = self.shared.lock().nats.get(&site).map(|nat| nat.public) else {
+            return Ok(false);
+        };
         self.add_nat(site, public)?;
         Ok(true)
     }
@@ -118,17 +152,26 @@ impl Shared {
         let mut buffer = vec![0; usize::from(u16::MAX)];
         while !self.stopped.load(Ordering::Relaxed) {
             let (files, next_arrival) = self.lock().forward(&mut buffer);
-            let wait =
-                next_arrival.map_or(MAX_WAIT, |arrival| arrival.saturating_duration_since(Instant::now()));
-            let mut readable: Vec<_> =
-                files.iter().map(|file| PollFd::new(file.as_fd(), PollFlags::POLLIN)).collect();
+            let wait = next_arrival.map_or(MAX_WAIT, |arrival| {
+                arrival.saturating_duration_since(Instant::now())
+            });
+            let mut readable: Vec<_> = files
+                .iter()
+                .map(|file| PollFd::new(file.as_fd(), PollFlags::POLLIN))
+                .collect();
             // A signal only ends the wait early.
-            let _ = ppoll(&mut readable, Some(wait.clamp(MIN_WAIT, MAX_WAIT).into()), None);
+            let _ = ppoll(
+                &mut readable,
+                Some(wait.clamp(MIN_WAIT, MAX_WAIT).into()),
+                None,
+            );
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, Forwarder> {
-        self.forwarder.lock().unwrap_or_else(PoisonError::into_inner)
+        self.forwarder
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -144,6 +187,8 @@ impl Drop for Router {
 
 impl fmt::Debug for Router {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Router").field("shaper", &self.shaper).finish_non_exhaustive()
+        f.debug_struct("Router")
+            .field("shaper", &self.shaper)
+            .finish_non_exhaustive()
     }
 }

@@ -37,8 +37,20 @@ spec: {services: [echo], weights: {west: 1, south: 1}, return: {afterSeconds: 5,
 
 /// Starts a lab in which `west` and `south` export the service. `wan` has the syntax of `isthmus-lab up --wan`.
 pub async fn start_two_exporters(wan: &str, envoy: bool) -> anyhow::Result<Arc<Lab>> {
-    let wan = if wan.is_empty() { Default::default() } else { wan.parse()? };
-    let lab = start_lab(&["east", "west", "south"], LabSpec { envoy, wan, ..LabSpec::default() }).await?;
+    let wan = if wan.is_empty() {
+        Default::default()
+    } else {
+        wan.parse()?
+    };
+    let lab = start_lab(
+        &["east", "west", "south"],
+        LabSpec {
+            envoy,
+            wan,
+            ..LabSpec::default()
+        },
+    )
+    .await?;
     add_exporter(&lab, "south", SERVICE)?;
     // `make soak` runs these tests again with the default policy, one at a time.
     if std::env::var_os("ISTHMUS_DEFAULT_FAILOVER").is_none() {
@@ -54,17 +66,28 @@ pub async fn start_two_exporters(wan: &str, envoy: bool) -> anyhow::Result<Arc<L
 pub async fn wait_answered_by(lab: &Lab, cluster: &str) -> anyhow::Result<()> {
     let url = format!("http://{}/", host());
     let check = || async {
-        let backend = lab.curl("east", &url).await.and_then(|response| response.backend());
+        let backend = lab
+            .curl("east", &url)
+            .await
+            .and_then(|response| response.backend());
         Ok(match backend {
             Ok(backend) if backend.cluster == cluster => Condition::Met(()),
             Ok(backend) => Condition::NotMet(format!("{} responded", backend.cluster)),
             Err(error) => Condition::NotMet(format!("{error:#}")),
         })
     };
-    let answered = wait_until(&format!("{cluster} to respond to a request from east"), TIMEOUT, check).await;
+    let answered = wait_until(
+        &format!("{cluster} to respond to a request from east"),
+        TIMEOUT,
+        check,
+    )
+    .await;
     if answered.is_err() {
         let service = format!("{NAMESPACE}/{SERVICE}");
-        println!("{}", run_isthmus(lab, &["explain", &service, "--from", "east"]).await?);
+        println!(
+            "{}",
+            run_isthmus(lab, &["explain", &service, "--from", "east"]).await?
+        );
     }
     answered.map(drop)
 }
@@ -74,8 +97,16 @@ fn host() -> String {
 }
 
 /// Starts clients in `east` that send requests continuously, each with at most `attempts` attempts.
-pub async fn start_clients(lab: &Lab, proxy: Proxy, attempts: u32) -> anyhow::Result<RequestJournal> {
-    RequestJournal::start(RequestJournalSpec { attempts, ..request_spec(lab, proxy).await? }).await
+pub async fn start_clients(
+    lab: &Lab,
+    proxy: Proxy,
+    attempts: u32,
+) -> anyhow::Result<RequestJournal> {
+    RequestJournal::start(RequestJournalSpec {
+        attempts,
+        ..request_spec(lab, proxy).await?
+    })
+    .await
 }
 
 /// Requests from clients in `east`: one attempt each, on persistent connections.
@@ -84,14 +115,33 @@ pub async fn request_spec(lab: &Lab, proxy: Proxy) -> anyhow::Result<RequestJour
     let dial = match proxy {
         Proxy::Gateway => {
             let name = host.split(':').next().unwrap_or_default();
-            let vip = lab.dig("east", name, "A").await?.addresses().first().copied();
+            let vip = lab
+                .dig("east", name, "A")
+                .await?
+                .addresses()
+                .first()
+                .copied();
             (vip.context("the service has no address")?, SERVICE_PORT).into()
         }
-        Proxy::Envoy => lab.cluster("east")?.envoy.as_ref().context("east has no Envoy")?.outbound,
+        Proxy::Envoy => {
+            lab.cluster("east")?
+                .envoy
+                .as_ref()
+                .context("east has no Envoy")?
+                .outbound
+        }
     };
     let timeout = Duration::from_secs(5);
     let (clients, rate, attempts, requests_per_connection) = (CLIENTS, 100, 1, None);
-    Ok(RequestJournalSpec { dial, host, clients, rate, requests_per_connection, attempts, timeout })
+    Ok(RequestJournalSpec {
+        dial,
+        host,
+        clients,
+        rate,
+        requests_per_connection,
+        attempts,
+        timeout,
+    })
 }
 
 /// Sends [`SAMPLE`] requests from `east` to `service` and returns how many `west` responded to.
@@ -113,7 +163,11 @@ pub async fn wait_west_count(
     let check = || async {
         let west = count_west(lab, service).await?;
         let met = expected.contains(&west);
-        Ok(if met { Condition::Met(()) } else { Condition::NotMet(format!("{west} of {SAMPLE}")) })
+        Ok(if met {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(format!("{west} of {SAMPLE}"))
+        })
     };
     let what = format!("west to respond to {expected:?} of {SAMPLE} requests");
     // One check sends many requests, which take long while other tests use all cores.
@@ -128,21 +182,35 @@ pub async fn wait_all_answered_by(journal: &RequestJournal, cluster: &str) -> an
         if now < start + STABLE {
             return Ok(Condition::NotMet(format!("{} requests", now - start)));
         }
-        let expected =
-            |record: &&RequestRecord| record.failures == 0 && record.answered_by.as_deref() == Some(cluster);
+        let expected = |record: &&RequestRecord| {
+            record.failures == 0 && record.answered_by.as_deref() == Some(cluster)
+        };
         let last = journal.since(now - STABLE);
         let other = last.iter().find(|record| !expected(record));
-        Ok(other.map_or(Condition::Met(()), |record| Condition::NotMet(format!("{record:?}"))))
+        Ok(other.map_or(Condition::Met(()), |record| {
+            Condition::NotMet(format!("{record:?}"))
+        }))
     };
-    wait_until(&format!("{cluster} to respond to all requests"), TIMEOUT, check).await.map(drop)
+    wait_until(
+        &format!("{cluster} to respond to all requests"),
+        TIMEOUT,
+        check,
+    )
+    .await
+    .map(drop)
 }
 
 /// Requests that failed in all attempts.
 pub fn unanswered(records: &[RequestRecord]) -> Vec<&RequestRecord> {
-    records.iter().filter(|record| record.answered_by.is_none()).collect()
+    records
+        .iter()
+        .filter(|record| record.answered_by.is_none())
+        .collect()
 }
 
 /// Changes the status of the link between two clusters.
 pub fn set_link(lab: &Lab, ends: [&str; 2], status: LinkStatus) -> anyhow::Result<()> {
-    lab.wan()?.change(ends, &LinkChange::Status(status)).map(drop)
+    lab.wan()?
+        .change(ends, &LinkChange::Status(status))
+        .map(drop)
 }

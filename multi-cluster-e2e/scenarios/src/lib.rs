@@ -29,8 +29,17 @@ pub static DEFAULT_PORTS: Mutex<()> = Mutex::const_new(());
 
 /// Starts a lab with one server and these clusters on random ports; `spec` has the other settings.
 pub async fn start_lab(clusters: &[&str], spec: LabSpec) -> anyhow::Result<Arc<Lab>> {
-    let clusters = clusters.iter().map(|id| id.parse()).collect::<Result<Vec<_>, _>>()?;
-    Lab::temporary(LabSpec { servers: 1, clusters, ports: PortChoice::Random, ..spec }).await
+    let clusters = clusters
+        .iter()
+        .map(|id| id.parse())
+        .collect::<Result<Vec<_>, _>>()?;
+    Lab::temporary(LabSpec {
+        servers: 1,
+        clusters,
+        ports: PortChoice::Random,
+        ..spec
+    })
+    .await
 }
 
 /// Starts a lab with one server and the clusters `east` and `west`.
@@ -40,7 +49,15 @@ pub async fn start_small_lab() -> anyhow::Result<Arc<Lab>> {
 
 /// Starts a lab with one server, these clusters and their Envoys, but without services.
 pub async fn start_empty_lab(clusters: &[&str]) -> anyhow::Result<Arc<Lab>> {
-    start_lab(clusters, LabSpec { envoy: true, samples: false, ..LabSpec::default() }).await
+    start_lab(
+        clusters,
+        LabSpec {
+            envoy: true,
+            samples: false,
+            ..LabSpec::default()
+        },
+    )
+    .await
 }
 
 /// Stops a lab, without waiting until its gateways have drained the test's connections.
@@ -53,14 +70,24 @@ pub async fn stop_lab(lab: &Lab) -> anyhow::Result<()> {
 
 /// Prints why a test cannot run, or fails if `ISTHMUS_REQUIRE=all`.
 pub fn skip<T>(reason: &str) -> anyhow::Result<Option<T>> {
-    ensure!(std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"), "{reason}");
+    ensure!(
+        std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"),
+        "{reason}"
+    );
     eprintln!("skipped: {reason}");
     Ok(None)
 }
 
 /// Repeats `attempt` until it succeeds.
-pub async fn retry<T>(what: &str, attempt: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    Ok(wait_until(what, TIMEOUT, || async { Ok(Condition::from_result(attempt().await)) }).await?.0)
+pub async fn retry<T>(
+    what: &str,
+    attempt: impl AsyncFn() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    Ok(wait_until(what, TIMEOUT, || async {
+        Ok(Condition::from_result(attempt().await))
+    })
+    .await?
+    .0)
 }
 
 /// Result of a program that has exited. `Display` shows everything, for messages of assertions.
@@ -76,7 +103,11 @@ pub struct ProgramOutput {
 
 impl fmt::Display for ProgramOutput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "exit code {:?}\n{}{}", self.code, self.stdout, self.stderr)
+        write!(
+            f,
+            "exit code {:?}\n{}{}",
+            self.code, self.stdout, self.stderr
+        )
     }
 }
 
@@ -102,9 +133,21 @@ pub async fn run_daemon(program: &str, config: &Path) -> anyhow::Result<ProgramO
 
 /// Runs `isthmus` as the operator of a lab.
 pub async fn run_isthmus(lab: &Lab, args: &[&str]) -> anyhow::Result<ProgramOutput> {
-    let servers: Vec<String> = lab.topology().api_addresses().iter().map(ToString::to_string).collect();
-    let (servers, identity) = (servers.join(","), lab.layout().admin().display().to_string());
-    run("isthmus", &[&["--servers", &servers, "--identity", &identity], args].concat()).await
+    let servers: Vec<String> = lab
+        .topology()
+        .api_addresses()
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    let (servers, identity) = (
+        servers.join(","),
+        lab.layout().admin().display().to_string(),
+    );
+    run(
+        "isthmus",
+        &[&["--servers", &servers, "--identity", &identity], args].concat(),
+    )
+    .await
 }
 
 /// Runs `isthmus -o json` as the operator of a lab, and parses its output. An error unless it succeeds.
@@ -123,7 +166,9 @@ pub async fn wait_status<T>(
 ) -> anyhow::Result<T> {
     let check = || async {
         Ok(match lab.observer().status(address).await {
-            Ok(status) => find(&status).map_or_else(|| Condition::NotMet(status.to_string()), Condition::Met),
+            Ok(status) => {
+                find(&status).map_or_else(|| Condition::NotMet(status.to_string()), Condition::Met)
+            }
             Err(error) => Condition::NotMet(format!("{error:#}")),
         })
     };
@@ -137,15 +182,23 @@ pub async fn wait_status_matches(
     what: &str,
     matches: impl Fn(&serde_json::Value) -> bool,
 ) -> anyhow::Result<()> {
-    wait_status(lab, address, what, |status| if matches(status) { Some(()) } else { None }).await
+    wait_status(lab, address, what, |status| {
+        if matches(status) { Some(()) } else { None }
+    })
+    .await
 }
 
 /// Waits until `service` responds to a client in cluster `from`, and returns the cluster that responded.
 pub async fn answering_cluster(lab: &Lab, from: &str, service: &str) -> anyhow::Result<String> {
     let url = format!("http://{service}.demo.svc.clusterset.local:8080/");
     let check = || async {
-        Ok(Condition::from_result(lab.curl(from, &url).await.and_then(|response| response.backend())))
+        Ok(Condition::from_result(
+            lab.curl(from, &url)
+                .await
+                .and_then(|response| response.backend()),
+        ))
     };
-    let (backend, _) = wait_until(&format!("{service} to respond to {from}"), TIMEOUT, check).await?;
+    let (backend, _) =
+        wait_until(&format!("{service} to respond to {from}"), TIMEOUT, check).await?;
     Ok(backend.cluster)
 }

@@ -27,7 +27,12 @@ const DATAGRAM_TIMEOUT: Duration = Duration::from_millis(500);
 /// Starts `east`, `west` and `south` with links between them, and with Envoys if Envoy is installed. The clusters in `nat` are
 /// behind real NAT if this process can create it, and otherwise only have no inbound address.
 pub async fn start_with_paths(nat: &[&str], relays: &[&str]) -> anyhow::Result<Arc<Lab>> {
-    let ids = |names: &[&str]| names.iter().map(|id| id.parse()).collect::<Result<Vec<_>, _>>();
+    let ids = |names: &[&str]| {
+        names
+            .iter()
+            .map(|id| id.parse())
+            .collect::<Result<Vec<_>, _>>()
+    };
     let spec = LabSpec {
         envoy: Binaries::envoy().is_ok(),
         wan: "east-west=2ms".parse()?,
@@ -42,11 +47,19 @@ pub async fn start_with_paths(nat: &[&str], relays: &[&str]) -> anyhow::Result<A
 
 /// The proxies that the clients of such a lab can use.
 pub fn proxies() -> Vec<Proxy> {
-    [Proxy::Gateway].into_iter().chain(Binaries::envoy().ok().and(Some(Proxy::Envoy))).collect()
+    [Proxy::Gateway]
+        .into_iter()
+        .chain(Binaries::envoy().ok().and(Some(Proxy::Envoy)))
+        .collect()
 }
 
 /// Sends a request from `east` on a new connection.
-pub async fn request(lab: &Lab, proxy: Proxy, service: &str, path: &str) -> anyhow::Result<HttpResponse> {
+pub async fn request(
+    lab: &Lab,
+    proxy: Proxy,
+    service: &str,
+    path: &str,
+) -> anyhow::Result<HttpResponse> {
     let url = format!("http://{service}.{NAMESPACE}.svc.clusterset.local:{SERVICE_PORT}{path}");
     match proxy {
         Proxy::Gateway => lab.curl("east", &url).await,
@@ -69,7 +82,11 @@ pub async fn wait_reachable(lab: &Lab, service: &str) -> anyhow::Result<()> {
             }
             Ok(())
         };
-        retry(&format!("{service} to respond through the {proxy:?}"), call_repeatedly).await?;
+        retry(
+            &format!("{service} to respond through the {proxy:?}"),
+            call_repeatedly,
+        )
+        .await?;
     }
     Ok(())
 }
@@ -81,15 +98,25 @@ pub async fn check_identities(lab: &Lab, entry: std::net::SocketAddr) -> anyhow:
     for (service, is_exported) in [("echo", true), ("reports", false), ("private", false)] {
         let sni = forwarded_sni(&west.id, &format!("{NAMESPACE}/{service}:{SERVICE_PORT}"))?;
         let outcome = client.call(entry, &sni).await?;
-        ensure!(outcome.answer.is_ok() == is_exported, "{service}: {:?}", outcome.answer);
+        ensure!(
+            outcome.answer.is_ok() == is_exported,
+            "{service}: {:?}",
+            outcome.answer
+        );
         let server = outcome.server.context("the client saw no certificate")?;
-        ensure!(server.trust_domain().as_str() == "west.lab", "{server} terminated TLS for {service}");
+        ensure!(
+            server.trust_domain().as_str() == "west.lab",
+            "{server} terminated TLS for {service}"
+        );
     }
     if east.envoy.is_some() {
-        let allowed =
-            retry("the Envoy of west to respond", async || call(lab, Proxy::Envoy, GUARDED).await).await?;
+        let allowed = retry("the Envoy of west to respond", async || {
+            call(lab, Proxy::Envoy, GUARDED).await
+        })
+        .await?;
         let identity = allowed.headers.get("x-forwarded-client-cert");
-        let is_client = identity.is_some_and(|text| text.contains("spiffe://east.lab/ns/demo/sa/client"));
+        let is_client =
+            identity.is_some_and(|text| text.contains("spiffe://east.lab/ns/demo/sa/client"));
         ensure!(is_client, "the pod saw {identity:?}");
         let denied = request(lab, Proxy::Envoy, GUARDED, "/admin").await?;
         ensure!(denied.status == 403, "{denied:?}");
@@ -101,13 +128,28 @@ pub async fn check_identities(lab: &Lab, entry: std::net::SocketAddr) -> anyhow:
 pub async fn check_datagrams(lab: &Lab) -> anyhow::Result<()> {
     let west = lab.cluster("west")?;
     let pod = UdpSocket::bind((west.gateway.ip(), 0)).await?;
-    let entry = PodEntry { name: "udp-1".to_owned(), address: pod.local_addr()?, ready: true };
+    let entry = PodEntry {
+        name: "udp-1".to_owned(),
+        address: pod.local_addr()?,
+        ready: true,
+    };
     let yaml = ServiceManifest::exported(west, "udp", entry).to_yaml();
-    let yaml = yaml.replace("protocol: TCP", "protocol: UDP").replace("      appProtocol: http\n", "");
+    let yaml = yaml
+        .replace("protocol: TCP", "protocol: UDP")
+        .replace("      appProtocol: http\n", "");
     lab.save_manifest_text("west", "udp.yaml", &yaml)?;
     let exchange = async || {
-        let answer = lab.dig("east", &format!("udp.{NAMESPACE}.svc.clusterset.local"), "A").await?;
-        let vip = *answer.addresses().first().context("the service has no address")?;
+        let answer = lab
+            .dig(
+                "east",
+                &format!("udp.{NAMESPACE}.svc.clusterset.local"),
+                "A",
+            )
+            .await?;
+        let vip = *answer
+            .addresses()
+            .first()
+            .context("the service has no address")?;
         let (client, mut buffer) = (UdpSocket::bind((west.gateway.ip(), 0)).await?, [0; 4]);
         client.send_to(b"ping", (vip, SERVICE_PORT)).await?;
         tokio::time::timeout(DATAGRAM_TIMEOUT, client.recv(&mut buffer)).await??;

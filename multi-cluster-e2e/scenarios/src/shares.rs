@@ -23,17 +23,31 @@ pub async fn wait_share(
 ) -> anyhow::Result<()> {
     let start = journal.len();
     let check = || {
-        ensure!(journal.len() >= start + WINDOW, "{} requests", journal.len() - start);
+        ensure!(
+            journal.len() >= start + WINDOW,
+            "{} requests",
+            journal.len() - start
+        );
         let records = journal.last(WINDOW);
         if let Some(failed) = records.iter().find(|record| record.failures > 0) {
             bail!("{failed:?}");
         }
-        let count = records.iter().filter(|record| record.answered_by.as_deref() == Some(cluster)).count();
-        ensure!(percent.contains(&(count * 100 / WINDOW)), "{count} of {WINDOW}");
+        let count = records
+            .iter()
+            .filter(|record| record.answered_by.as_deref() == Some(cluster))
+            .count();
+        ensure!(
+            percent.contains(&(count * 100 / WINDOW)),
+            "{count} of {WINDOW}"
+        );
         Ok(())
     };
     let what = format!("{cluster} to respond to {percent:?} % of the requests");
-    wait_until(&what, 2 * TIMEOUT, || async { Ok(Condition::from_result(check())) }).await.map(drop)
+    wait_until(&what, 2 * TIMEOUT, || async {
+        Ok(Condition::from_result(check()))
+    })
+    .await
+    .map(drop)
 }
 
 /// Waits until exactly these pods respond to each client.

@@ -6,13 +6,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use federation_client::publish::ItemState;
 use federation_client::{
-    AgentClient, AgentConfig, AgentHandle, AppliedRevisions, ChannelFactory, Publication, Servers, Timing,
+    AgentClient, AgentConfig, AgentHandle, AppliedRevisions, ChannelFactory, Publication, Servers,
+    Timing,
 };
 use federation_kit::drain::{self, DrainTrigger};
 use federation_model::command::Registration;
 use federation_model::testing;
 use federation_model::{
-    ClusterId, EndpointId, Export, ExportScope, FederationView, Generation, InstanceId, Revision, ServiceId,
+    ClusterId, EndpointId, Export, ExportScope, FederationView, Generation, InstanceId, Revision,
+    ServiceId,
 };
 use federation_trust::{SharedBundles, SharedIdentity};
 use hyper_util::rt::TokioIo;
@@ -47,11 +49,18 @@ pub struct Listener {
 impl Listeners {
     /// Adds or replaces the listener at `address`.
     pub fn open(&self, address: String, listener: Listener) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(address, listener);
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(address, listener);
     }
 
     fn at(&self, address: &str) -> Option<Listener> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(address).cloned()
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(address)
+            .cloned()
     }
 }
 
@@ -109,7 +118,12 @@ impl Agent {
             failover_inputs: watch::channel(Arc::default()).1,
             timing: Timing::default(),
         };
-        let channels = channels(network, listeners, Host::Cluster(cluster_index), &identity.chain);
+        let channels = channels(
+            network,
+            listeners,
+            Host::Cluster(cluster_index),
+            &identity.chain,
+        );
         let (client, handle) = AgentClient::with_channels(
             channels,
             config,
@@ -129,7 +143,14 @@ impl Agent {
             applied,
         ));
         let acks = tokio::spawn(follow_acks(oracle.clone(), cluster.clone(), handle.clone()));
-        Self { name, cluster, desired, handle, tasks: vec![run, views, acks], _drain: drain }
+        Self {
+            name,
+            cluster,
+            desired,
+            handle,
+            tasks: vec![run, views, acks],
+            _drain: drain,
+        }
     }
 }
 
@@ -150,11 +171,19 @@ fn channels(
 ) -> ChannelFactory {
     let (network, listeners, chain) = (network.clone(), listeners.clone(), Arc::clone(chain));
     ChannelFactory::new(move |timing, address| {
-        let (network, listeners, chain, address) =
-            (network.clone(), listeners.clone(), Arc::clone(&chain), address.to_owned());
+        let (network, listeners, chain, address) = (
+            network.clone(),
+            listeners.clone(),
+            Arc::clone(&chain),
+            address.to_owned(),
+        );
         let connector = service_fn(move |_: Uri| {
-            let (network, listeners, chain, address) =
-                (network.clone(), listeners.clone(), Arc::clone(&chain), address.clone());
+            let (network, listeners, chain, address) = (
+                network.clone(),
+                listeners.clone(),
+                Arc::clone(&chain),
+                address.clone(),
+            );
             async move {
                 let refused = || std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
                 let listener = listeners.at(&address).ok_or_else(refused)?;
@@ -202,7 +231,13 @@ async fn follow_acks(oracle: Oracle, cluster: ClusterId, mut handle: AgentHandle
     while handle.publish.changed().await.is_ok() {
         let exports = handle.publish.borrow_and_update().exports.clone();
         for (service, state) in exports {
-            let ItemState::Committed { generation, revision } = state else { continue };
+            let ItemState::Committed {
+                generation,
+                revision,
+            } = state
+            else {
+                continue;
+            };
             let ack = (generation, revision);
             if known.insert(service.clone(), ack) != Some(ack) {
                 oracle.export_acknowledged(&cluster, &service, generation, revision);
@@ -230,9 +265,15 @@ pub fn registration(cluster: &ClusterId, instance: InstanceId) -> Option<Registr
 
 /// Version `version` of the export of `service` by `cluster`.
 #[must_use]
-pub fn export(cluster: &ClusterId, service: &ServiceId, version: u64, scope: ExportScope) -> Export {
+pub fn export(
+    cluster: &ClusterId,
+    service: &ServiceId,
+    version: u64,
+    scope: ExportScope,
+) -> Export {
     // Each version replaces one of three endpoints, so that agents and servers send patches.
-    let endpoints = (version..version + 3).map(|id| (EndpointId(id), testing::listed_endpoint(&[])));
+    let endpoints =
+        (version..version + 3).map(|id| (EndpointId(id), testing::listed_endpoint(&[])));
     Export {
         endpoint_list: Some(endpoints.collect()),
         service: service.clone(),
@@ -245,5 +286,9 @@ pub fn export(cluster: &ClusterId, service: &ServiceId, version: u64, scope: Exp
 /// The version of an export; zero if it has none.
 #[must_use]
 pub fn version(export: &Export) -> u64 {
-    export.labels.get(VERSION).and_then(|version| version.parse().ok()).unwrap_or_default()
+    export
+        .labels
+        .get(VERSION)
+        .and_then(|version| version.parse().ok())
+        .unwrap_or_default()
 }

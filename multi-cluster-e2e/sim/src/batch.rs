@@ -32,8 +32,17 @@ struct Summary {
 }
 
 /// Runs `count` seeds from `first` on, `jobs` in parallel. Returns whether all properties held.
-pub(crate) fn run(first: u64, count: u64, jobs: usize, defect: Option<Defect>) -> anyhow::Result<bool> {
-    let (next, summary, started) = (AtomicU64::new(first), Mutex::new(Summary::default()), Instant::now());
+pub(crate) fn run(
+    first: u64,
+    count: u64,
+    jobs: usize,
+    defect: Option<Defect>,
+) -> anyhow::Result<bool> {
+    let (next, summary, started) = (
+        AtomicU64::new(first),
+        Mutex::new(Summary::default()),
+        Instant::now(),
+    );
     let program = std::env::current_exe()?;
     let work = || -> anyhow::Result<()> {
         loop {
@@ -43,18 +52,31 @@ pub(crate) fn run(first: u64, count: u64, jobs: usize, defect: Option<Defect>) -
             }
             let report = run_process(&program, seed, defect)?;
             let mut summary = summary.lock().unwrap_or_else(PoisonError::into_inner);
-            summary.add(&report, RunOptions { seed, defect, verbose: false });
+            summary.add(
+                &report,
+                RunOptions {
+                    seed,
+                    defect,
+                    verbose: false,
+                },
+            );
             if summary.seeds.is_multiple_of(PROGRESS_EVERY) {
-                println!("{} of {count} seeds, {:.0} s", summary.seeds, started.elapsed().as_secs_f64());
+                println!(
+                    "{} of {count} seeds, {:.0} s",
+                    summary.seeds,
+                    started.elapsed().as_secs_f64()
+                );
             }
         }
     };
     std::thread::scope(|scope| {
         let workers: Vec<_> = (0..jobs.max(1)).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().try_for_each(|worker| match worker.join() {
-            Ok(done) => done,
-            Err(_) => Err(anyhow::anyhow!("a worker panicked")),
-        })
+        workers
+            .into_iter()
+            .try_for_each(|worker| match worker.join() {
+                Ok(done) => done,
+                Err(_) => Err(anyhow::anyhow!("a worker panicked")),
+            })
     })?;
     let summary = summary.into_inner().unwrap_or_else(PoisonError::into_inner);
     summary.print(started.elapsed());
@@ -64,15 +86,25 @@ pub(crate) fn run(first: u64, count: u64, jobs: usize, defect: Option<Defect>) -
 /// Runs one seed in a new process. A process that ends without a report counts as a violation.
 fn run_process(program: &Path, seed: u64, defect: Option<Defect>) -> anyhow::Result<Report> {
     let mut command = Command::new(program);
-    command.args(["--json", "--seed", &seed.to_string()]).stdin(Stdio::null());
+    command
+        .args(["--json", "--seed", &seed.to_string()])
+        .stdin(Stdio::null());
     if let Some(defect) = defect {
         command.args(["--defect", &defect.name()]);
     }
     let output = command.output()?;
     Ok(serde_json::from_slice(&output.stdout).unwrap_or_else(|_| {
         let stderr = String::from_utf8_lossy(&output.stderr);
-        let what = format!("the process ended with {}: {}", output.status, stderr.trim());
-        Report { seed, violation: Some(Violation::of(Property::NoFailure, what)), ..Report::default() }
+        let what = format!(
+            "the process ended with {}: {}",
+            output.status,
+            stderr.trim()
+        );
+        Report {
+            seed,
+            violation: Some(Violation::of(Property::NoFailure, what)),
+            ..Report::default()
+        }
     }))
 }
 
@@ -100,8 +132,11 @@ impl Summary {
 
     fn print(&self, took: Duration) {
         let (sent, lost, repeated) = self.messages;
-        let faults: Vec<String> =
-            self.faults.iter().map(|(fault, count)| format!("{fault} {count}")).collect();
+        let faults: Vec<String> = self
+            .faults
+            .iter()
+            .map(|(fault, count)| format!("{fault} {count}"))
+            .collect();
         println!(
             "{} seeds: {:.1} h of virtual time in {:.0} s",
             self.seeds,
@@ -115,7 +150,10 @@ impl Summary {
         println!("messages between servers: {sent} sent, {lost} lost, {repeated} repeated");
         println!("writes lost in crashes: {}", self.lost_writes);
         println!("faults: {}", faults.join(", "));
-        println!("longest time until all agreed: {:.1} s", self.longest_heal.as_secs_f64());
+        println!(
+            "longest time until all agreed: {:.1} s",
+            self.longest_heal.as_secs_f64()
+        );
         if self.violations.is_empty() {
             println!("all properties held");
         }

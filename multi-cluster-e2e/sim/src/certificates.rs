@@ -39,7 +39,11 @@ impl Certificates {
         let (cert, key) = (ca.cert_pem(), ca.key_pem());
         let server = |id: usize| -> anyhow::Result<_> {
             let ca = DomainCa::load(&clusterset, &cert, &key)?;
-            Ok(Arc::new(Trust::new(ServerId(u64::try_from(id)?), ca, Vec::new())?))
+            Ok(Arc::new(Trust::new(
+                ServerId(u64::try_from(id)?),
+                ca,
+                Vec::new(),
+            )?))
         };
         let servers: Result<Vec<_>, _> = (1..=servers).map(server).collect();
         let bundle = Bundle::new(clusterset.clone(), vec![ca.ca_certificate()], 1, 0);
@@ -47,12 +51,23 @@ impl Certificates {
         let agent = |name: &&str| -> anyhow::Result<_> {
             let cluster: ClusterId = name.parse()?;
             let key = PrivateKey::generate()?;
-            let csr = verify_csr(&key.csr()?.0).context("verifying the agent's certificate request")?;
+            let csr =
+                verify_csr(&key.csr()?.0).context("verifying the agent's certificate request")?;
             let chain = ca.issue(&csr, &infra::agent_id(&clusterset, &cluster), lifetime)?;
             let identity = SharedIdentity::new(Identity::new(chain.clone(), &key)?);
-            Ok((cluster, AgentIdentity { chain: chain.into(), identity, bundles: bundles.clone() }))
+            Ok((
+                cluster,
+                AgentIdentity {
+                    chain: chain.into(),
+                    identity,
+                    bundles: bundles.clone(),
+                },
+            ))
         };
         let clusters: Result<Vec<_>, _> = NAMES.iter().take(clusters).map(agent).collect();
-        Ok(Self { servers: servers?, clusters: clusters? })
+        Ok(Self {
+            servers: servers?,
+            clusters: clusters?,
+        })
     }
 }

@@ -31,7 +31,8 @@ impl Defect {
     /// The name on the command line.
     #[must_use]
     pub fn name(self) -> String {
-        self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
+        self.to_possible_value()
+            .map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
     /// Whether a disk with this defect confirms a flush of log entries before they are durable.
@@ -48,6 +49,9 @@ impl Defect {
     /// watermark; to let the server continue, the disk also keeps the first watermark permanently.
     #[must_use]
     pub fn loses_data(self) -> bool {
-        matches!(self, Self::LeaderAcknowledgesEarly | Self::FollowerAcknowledgesEarly | Self::VoteNotWritten)
+        matches!(
+            self,
+            Self::LeaderAcknowledgesEarly | Self::FollowerAcknowledgesEarly | Self::VoteNotWritten
+        )
     }
 }

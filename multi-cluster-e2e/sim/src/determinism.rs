@@ -5,7 +5,10 @@
 //! behave as usual until [`enable`] is called. Hash maps, tokio's `select!`, retry jitter and election
 //! timeouts all get their randomness from `getrandom`.
 
-#![allow(unsafe_code, reason = "replacing functions of the C library needs foreign function declarations")]
+#![allow(
+    unsafe_code,
+    reason = "replacing functions of the C library needs foreign function declarations"
+)]
 
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU64, Ordering};
 
@@ -69,7 +72,12 @@ extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
         return c_int::try_from(failed).unwrap_or(-1);
     }
     // SAFETY: as for `clock_gettime`, `time` is valid for a write.
-    unsafe { time.write(timespec { tv_sec: START_UNIX_SECONDS, tv_nsec: 0 }) };
+    unsafe {
+        time.write(timespec {
+            tv_sec: START_UNIX_SECONDS,
+            tv_nsec: 0,
+        })
+    };
     0
 }
 

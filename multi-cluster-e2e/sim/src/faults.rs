@@ -63,12 +63,21 @@ async fn inject(simulation: &Simulation, fault: &Fault) -> Result<(), Violation>
                 simulation.start(server).await?;
             }
         }
-        Fault::UnflushedLeader { lasts, down } => crash_unflushed_leader(simulation, lasts, down).await?,
-        Fault::Partition { servers, clusters, lasts } => {
-            let (near, far): (Vec<Host>, Vec<Host>) =
-                hosts(simulation).into_iter().partition(|host| is_near(*host, servers, clusters));
-            let pairs: Vec<(Host, Host)> =
-                near.iter().flat_map(|near| far.iter().map(|far| (*near, *far))).collect();
+        Fault::UnflushedLeader { lasts, down } => {
+            crash_unflushed_leader(simulation, lasts, down).await?
+        }
+        Fault::Partition {
+            servers,
+            clusters,
+            lasts,
+        } => {
+            let (near, far): (Vec<Host>, Vec<Host>) = hosts(simulation)
+                .into_iter()
+                .partition(|host| is_near(*host, servers, clusters));
+            let pairs: Vec<(Host, Host)> = near
+                .iter()
+                .flat_map(|near| far.iter().map(|far| (*near, *far)))
+                .collect();
             for (near, far) in &pairs {
                 simulation.network.cut(*near, *far);
                 simulation.network.cut(*far, *near);
@@ -80,13 +89,25 @@ async fn inject(simulation: &Simulation, fault: &Fault) -> Result<(), Violation>
             }
         }
         Fault::OneWay { from, to, lasts } => {
-            let (from, to) = (server(simulation.members.nth(from)), server(simulation.members.nth(to)));
+            let (from, to) = (
+                server(simulation.members.nth(from)),
+                server(simulation.members.nth(to)),
+            );
             simulation.network.cut(from, to);
             sleep(lasts).await;
             simulation.network.restore(from, to);
         }
-        Fault::Storm { lost, repeated, slow, lasts } => {
-            simulation.network.set_conditions(LinkConditions { lost, repeated, delay: (50, slow * 1_000) });
+        Fault::Storm {
+            lost,
+            repeated,
+            slow,
+            lasts,
+        } => {
+            simulation.network.set_conditions(LinkConditions {
+                lost,
+                repeated,
+                delay: (50, slow * 1_000),
+            });
             sleep(lasts).await;
             simulation.network.set_conditions(LinkConditions::HEALTHY);
         }
@@ -103,7 +124,9 @@ async fn inject(simulation: &Simulation, fault: &Fault) -> Result<(), Violation>
             simulation.set_full(server, false);
         }
         Fault::ClockJump { server, millis } => {
-            simulation.jump_clock(simulation.members.nth(server), millis).await;
+            simulation
+                .jump_clock(simulation.members.nth(server), millis)
+                .await;
         }
         Fault::Members(ref change) => simulation.members.request(change.clone()),
         Fault::SecondAgent { cluster } => simulation.start_agent(cluster, None),
@@ -118,7 +141,9 @@ async fn crash_unflushed_leader(
     lasts: Duration,
     down: Duration,
 ) -> Result<(), Violation> {
-    let Some(leader) = simulation.leader() else { return Ok(()) };
+    let Some(leader) = simulation.leader() else {
+        return Ok(());
+    };
     let mut others = simulation.members.present();
     others.retain(|other| *other != leader);
     // Choose a different minority for each leader.
@@ -152,7 +177,9 @@ fn server(number: usize) -> Host {
 
 fn hosts(simulation: &Simulation) -> Vec<Host> {
     let servers = (0..simulation.server_count()).map(server);
-    servers.chain((0..simulation.clusters().len()).map(Host::Cluster)).collect()
+    servers
+        .chain((0..simulation.clusters().len()).map(Host::Cluster))
+        .collect()
 }
 
 fn is_near(host: Host, servers: u64, clusters: u64) -> bool {

@@ -57,7 +57,10 @@ impl Violation {
     /// Creates a violation with a description.
     #[must_use]
     pub fn of(property: Property, what: impl Into<String>) -> Self {
-        Self { property, what: what.into() }
+        Self {
+            property,
+            what: what.into(),
+        }
     }
 }
 

@@ -48,12 +48,19 @@ struct Arguments {
 fn main() -> anyhow::Result<ExitCode> {
     let arguments = Arguments::parse();
     if let Some(level) = arguments.log {
-        tracing_subscriber::fmt().with_max_level(level).with_writer(std::io::stderr).init();
+        tracing_subscriber::fmt()
+            .with_max_level(level)
+            .with_writer(std::io::stderr)
+            .init();
     }
     let defect = arguments.defect;
     let passed = match (arguments.seed, arguments.seeds) {
         (Some(seed), _) => {
-            let options = RunOptions { seed, defect, verbose: arguments.verbose };
+            let options = RunOptions {
+                seed,
+                defect,
+                verbose: arguments.verbose,
+            };
             let report = run(options)?;
             if arguments.json {
                 println!("{}", serde_json::to_string(&report)?);
@@ -62,9 +69,18 @@ fn main() -> anyhow::Result<ExitCode> {
             }
             report.violation.is_none()
         }
-        (None, seeds) => batch::run(arguments.first, seeds.unwrap_or_default(), arguments.jobs, defect)?,
+        (None, seeds) => batch::run(
+            arguments.first,
+            seeds.unwrap_or_default(),
+            arguments.jobs,
+            defect,
+        )?,
     };
-    Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if passed {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
 }
 
 fn print(options: RunOptions, report: &Report) {
@@ -83,6 +99,9 @@ fn print(options: RunOptions, report: &Report) {
     );
     match &report.violation {
         Some(violation) => println!("VIOLATION {violation}\n{}", ReplayCommand(options)),
-        None => println!("all agreed {:.1} s after the last fault", report.healed.as_secs_f64()),
+        None => println!(
+            "all agreed {:.1} s after the last fault",
+            report.healed.as_secs_f64()
+        ),
     }
 }

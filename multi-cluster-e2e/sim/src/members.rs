@@ -55,23 +55,38 @@ impl Members {
     /// Creates `servers` members and the spare servers.
     #[must_use]
     pub fn new(servers: usize) -> Self {
-        let role = |index| if index < servers { ServerRole::Member } else { ServerRole::Spare };
+        let role = |index| {
+            if index < servers {
+                ServerRole::Member
+            } else {
+                ServerRole::Spare
+            }
+        };
         let roles = (0..servers + SPARES).map(role).collect();
-        Self { roles: Mutex::new(roles), pending: Mutex::default(), added: Notify::new() }
+        Self {
+            roles: Mutex::new(roles),
+            pending: Mutex::default(),
+            added: Notify::new(),
+        }
     }
 
     /// The indexes of the current members.
     #[must_use]
     pub fn present(&self) -> Vec<usize> {
         let roles = self.roles();
-        (0..roles.len()).filter(|index| roles.get(*index) == Some(&ServerRole::Member)).collect()
+        (0..roles.len())
+            .filter(|index| roles.get(*index) == Some(&ServerRole::Member))
+            .collect()
     }
 
     /// Maps any number to the index of a current member.
     #[must_use]
     pub fn nth(&self, number: usize) -> usize {
         let present = self.present();
-        present.get(number % present.len().max(1)).copied().unwrap_or(number)
+        present
+            .get(number % present.len().max(1))
+            .copied()
+            .unwrap_or(number)
     }
 
     /// Queues a change for the operator.
@@ -101,7 +116,10 @@ impl Members {
     }
 
     fn take_spare(&self) -> Option<usize> {
-        let index = self.roles().iter().position(|role| *role == ServerRole::Spare)?;
+        let index = self
+            .roles()
+            .iter()
+            .position(|role| *role == ServerRole::Spare)?;
         self.set(index, ServerRole::Member);
         Some(index)
     }
@@ -109,7 +127,9 @@ impl Members {
 
 impl fmt::Debug for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Members").field("present", &self.present()).finish_non_exhaustive()
+        f.debug_struct("Members")
+            .field("present", &self.present())
+            .finish_non_exhaustive()
     }
 }
 
@@ -122,7 +142,9 @@ pub async fn operator(simulation: &Simulation) -> Result<Infallible, Violation> 
         };
         simulation.oracle.note(format!("operator: {change:?}"));
         apply(simulation, &change).await?;
-        simulation.oracle.note(format!("operator: {change:?} is done"));
+        simulation
+            .oracle
+            .note(format!("operator: {change:?} is done"));
         simulation.members.pending().pop_front();
     }
 }
@@ -165,10 +187,15 @@ async fn apply(simulation: &Simulation, change: &Change) -> Result<(), Violation
 
 async fn leave(simulation: &Simulation, number: usize) {
     let id = simulation.server_id(number);
-    retry(simulation, number, "removing", async |node: Node| match node.remove(id).await {
-        Ok(_) | Err(MembershipError::NotAMember(_)) => Ok(()),
-        Err(error) => Err(error),
-    })
+    retry(
+        simulation,
+        number,
+        "removing",
+        async |node: Node| match node.remove(id).await {
+            Ok(_) | Err(MembershipError::NotAMember(_)) => Ok(()),
+            Err(error) => Err(error),
+        },
+    )
     .await;
 }
 
@@ -212,18 +239,23 @@ async fn retry(
         let others: Vec<Node> = simulation
             .nodes()
             .iter()
-            .filter(|(index, node)| **index != number && node.leadership().borrow().leader.is_some())
+            .filter(|(index, node)| {
+                **index != number && node.leadership().borrow().leader.is_some()
+            })
             .map(|(_, node)| node.clone())
             .collect();
         if let Some(node) = simulation.random.pick(&others) {
             match tokio::time::timeout(ANSWER_TIMEOUT, request(node)).await {
                 Ok(Ok(())) => return,
                 Ok(Err(error)) => {
-                    simulation.oracle.note(format!("operator: {action} server {}: {error}", number + 1));
+                    simulation
+                        .oracle
+                        .note(format!("operator: {action} server {}: {error}", number + 1));
                 }
-                Err(_) => {
-                    simulation.oracle.note(format!("operator: {action} server {}: no answer", number + 1))
-                }
+                Err(_) => simulation.oracle.note(format!(
+                    "operator: {action} server {}: no answer",
+                    number + 1
+                )),
             }
         }
         tokio::time::sleep(simulation.random.millis(100, 600)).await;

@@ -13,7 +13,9 @@ use federation_raft::dependencies::ApplyHooks;
 use tokio::sync::watch;
 
 use crate::defects::Defect;
-use crate::invariants::{Violation, acknowledged, catalog, fencing, one_log, revisions, scope, views, vips};
+use crate::invariants::{
+    Violation, acknowledged, catalog, fencing, one_log, revisions, scope, views, vips,
+};
 use crate::trace::Trace;
 
 /// An entry of the replicated log.
@@ -75,7 +77,10 @@ impl Oracle {
             views: 0,
             trace,
         };
-        Self { history: Arc::new(Mutex::new(history)), violation: watch::Sender::new(None) }
+        Self {
+            history: Arc::new(Mutex::new(history)),
+            violation: watch::Sender::new(None),
+        }
     }
 
     /// The history so far.
@@ -118,14 +123,21 @@ impl Oracle {
     /// Hooks for the state machine of `server`. `start` counts its starts.
     #[must_use]
     pub fn hooks(&self, server: u64, start: u64, defect: Option<Defect>) -> Arc<dyn ApplyHooks> {
-        Arc::new(ServerHooks { oracle: self.clone(), server, start, defect })
+        Arc::new(ServerHooks {
+            oracle: self.clone(),
+            server,
+            start,
+            defect,
+        })
     }
 
     /// Records that `server` leads in `term`.
     pub fn leads(&self, server: u64, term: u64) {
         let mut history = self.history();
         if history.leaders.insert((term, server)) {
-            history.trace.note(format!("server {server} leads in term {term}"));
+            history
+                .trace
+                .note(format!("server {server} leads in term {term}"));
         }
     }
 
@@ -139,7 +151,9 @@ impl Oracle {
     ) {
         let result = {
             let mut history = self.history();
-            history.trace.note(format!("{cluster}: export of {service} acknowledged at {revision}"));
+            history.trace.note(format!(
+                "{cluster}: export of {service} acknowledged at {revision}"
+            ));
             acknowledged::export(&mut history, cluster, service, generation, revision)
         };
         self.check(result);
@@ -149,7 +163,9 @@ impl Oracle {
     pub fn token_acknowledged(&self, hash: federation_model::TokenHash, revision: Revision) {
         let result = {
             let mut history = self.history();
-            history.trace.note(format!("operator: token acknowledged at {revision}"));
+            history
+                .trace
+                .note(format!("operator: token acknowledged at {revision}"));
             acknowledged::token(&mut history, hash, revision)
         };
         self.check(result);
@@ -160,7 +176,9 @@ impl Oracle {
         let result = {
             let mut history = self.history();
             history.views += 1;
-            history.trace.note(format!("{agent} sees revision {}", view.revision));
+            history
+                .trace
+                .note(format!("{agent} sees revision {}", view.revision));
             revisions::view(&mut history, agent, view)
                 .and_then(|()| scope::view(&history, agent, cluster, view))
                 .and_then(|()| views::view(&history, agent, cluster, view))
@@ -191,15 +209,26 @@ impl ApplyHooks for ServerHooks {
         }
     }
 
-    fn applied(&self, revision: Revision, batch: Option<&Batch>, outcomes: &[Outcome], state: &State) {
+    fn applied(
+        &self,
+        revision: Revision,
+        batch: Option<&Batch>,
+        outcomes: &[Outcome],
+        state: &State,
+    ) {
         let result = {
             let history = &mut *self.oracle.history();
-            history.trace.note(format!("server {} applies {revision}", self.server));
+            history
+                .trace
+                .note(format!("server {} applies {revision}", self.server));
             revisions::applied(history, self.server, self.start, revision).and_then(|()| {
                 if one_log::is_known(history, self.server, revision, batch, outcomes, state)? {
                     return Ok(());
                 }
-                let before = history.log.last_key_value().map(|(_, entry)| Arc::clone(&entry.state));
+                let before = history
+                    .log
+                    .last_key_value()
+                    .map(|(_, entry)| Arc::clone(&entry.state));
                 let (state, batch) = (Arc::new(state.clone()), batch.cloned());
                 let entry = Entry {
                     server: self.server,
@@ -209,7 +238,9 @@ impl ApplyHooks for ServerHooks {
                 };
                 let allowed = fencing::entry(before.as_deref(), revision, &entry);
                 history.log.insert(revision.0, entry);
-                allowed.and_then(|()| vips::state(history, &state)).and_then(|()| catalog::state(&state))
+                allowed
+                    .and_then(|()| vips::state(history, &state))
+                    .and_then(|()| catalog::state(&state))
             })
         };
         self.oracle.check(result);

@@ -196,7 +196,9 @@ fn distance(random: &Random, servers: usize) -> Distance {
     Distance {
         round_trip: Duration::from_millis(random.pick(&[80, 250, 400, 400]).unwrap_or(400)),
         lost: random.pick(&[0, 10, 30, 30]).unwrap_or(30),
-        only_server: random.permille(300).then(|| random.number(1, servers as u64)),
+        only_server: random
+            .permille(300)
+            .then(|| random.number(1, servers as u64)),
     }
 }
 
@@ -210,7 +212,10 @@ fn fault(random: &Random, servers: usize, clusters: usize) -> Fault {
     let down = || random.millis(1, 6_000);
     let lasts = || random.millis(200, 9_000);
     match random.number(0, 99) {
-        0..=14 => Fault::Crash { server: server(), down: down() },
+        0..=14 => Fault::Crash {
+            server: server(),
+            down: down(),
+        },
         15..=22 => Fault::CrashLeader { down: down() },
         23..=27 => Fault::CrashAll { down: down() },
         28..=41 => Fault::Partition {
@@ -221,7 +226,11 @@ fn fault(random: &Random, servers: usize, clusters: usize) -> Fault {
         42..=50 => {
             let from = server();
             let to = (from + size(random.number(1, servers as u64 - 1))) % servers;
-            Fault::OneWay { from, to, lasts: lasts() }
+            Fault::OneWay {
+                from,
+                to,
+                lasts: lasts(),
+            }
         }
         51..=59 => Fault::Storm {
             lost: random.number(0, 400),
@@ -229,15 +238,29 @@ fn fault(random: &Random, servers: usize, clusters: usize) -> Fault {
             slow: random.number(1, 800),
             lasts: lasts(),
         },
-        60..=66 => Fault::SlowDisk { server: server(), lasts: lasts() },
-        67..=69 => Fault::FullDisk { server: server(), lasts: lasts() },
+        60..=66 => Fault::SlowDisk {
+            server: server(),
+            lasts: lasts(),
+        },
+        67..=69 => Fault::FullDisk {
+            server: server(),
+            lasts: lasts(),
+        },
         70..=75 => {
             let millis = i64::try_from(random.number(1, 20_000)).unwrap_or_default();
-            Fault::ClockJump { server: server(), millis: if random.permille(500) { millis } else { -millis } }
+            Fault::ClockJump {
+                server: server(),
+                millis: if random.permille(500) {
+                    millis
+                } else {
+                    -millis
+                },
+            }
         }
-        76..=80 => {
-            Fault::UnflushedLeader { lasts: random.millis(100, 1_500), down: random.millis(4_000, 9_000) }
-        }
+        76..=80 => Fault::UnflushedLeader {
+            lasts: random.millis(100, 1_500),
+            down: random.millis(4_000, 9_000),
+        },
         81..=84 => Fault::SecondAgent { cluster: cluster() },
         85..=87 => Fault::AgentKilled { cluster: cluster() },
         88..=91 => Fault::Members(Change::Add),
@@ -257,10 +280,16 @@ mod tests {
         assert_ne!(Plan::of(7), Plan::of(8));
         for seed in 0..200 {
             let plan = Plan::of(seed);
-            assert!(plan.faults.iter().all(|(at, _)| *at < plan.ends), "{plan:?}");
+            assert!(
+                plan.faults.iter().all(|(at, _)| *at < plan.ends),
+                "{plan:?}"
+            );
             for (_, fault) in &plan.faults {
                 if let Fault::OneWay { from, to, .. } = fault {
-                    assert!(from != to && *from < plan.servers && *to < plan.servers, "{fault:?}");
+                    assert!(
+                        from != to && *from < plan.servers && *to < plan.servers,
+                        "{fault:?}"
+                    );
                 }
             }
         }
@@ -268,8 +297,10 @@ mod tests {
 
     #[test]
     fn every_fault_occurs_in_some_plan() {
-        let mut words: Vec<_> =
-            (0..100).flat_map(|seed| Plan::of(seed).faults).map(|(_, fault)| fault.name()).collect();
+        let mut words: Vec<_> = (0..100)
+            .flat_map(|seed| Plan::of(seed).faults)
+            .map(|(_, fault)| fault.name())
+            .collect();
         words.sort_unstable();
         words.dedup();
         assert_eq!(words.len(), 16, "{words:?}");

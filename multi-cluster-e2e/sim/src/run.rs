@@ -86,18 +86,25 @@ pub fn run(options: RunOptions) -> anyhow::Result<Report> {
     let plan = Plan::of(options.seed);
     let clusters = plan.clusters;
     // Key generation uses an unknown number of random values, so it has a thread of its own, and the seed is set again.
-    let issued = std::thread::spawn(move || Certificates::issue(plan.servers + SPARES, clusters)).join();
+    let issued =
+        std::thread::spawn(move || Certificates::issue(plan.servers + SPARES, clusters)).join();
     let certificates = issued.map_err(|_| anyhow::anyhow!("issuing certificates panicked"))??;
     determinism::enable(options.seed);
-    let simulated = std::thread::Builder::new().stack_size(16 << 20).spawn(move || {
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
-        let report = runtime.block_on(simulate(options, plan, certificates));
-        // The remaining tasks end with the process.
-        runtime.shutdown_background();
-        anyhow::Ok(report)
-    })?;
-    simulated.join().map_err(|_| anyhow::anyhow!("the simulation panicked"))?
+    let simulated = std::thread::Builder::new()
+        .stack_size(16 << 20)
+        .spawn(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_time()
+                .start_paused(true)
+                .build()?;
+            let report = runtime.block_on(simulate(options, plan, certificates));
+            // The remaining tasks end with the process.
+            runtime.shutdown_background();
+            anyhow::Ok(report)
+        })?;
+    simulated
+        .join()
+        .map_err(|_| anyhow::anyhow!("the simulation panicked"))?
 }
 
 async fn simulate(options: RunOptions, plan: Plan, certificates: Certificates) -> Report {
@@ -112,7 +119,9 @@ async fn simulate(options: RunOptions, plan: Plan, certificates: Certificates) -
             if plan.delay_jumps {
                 first_commit(&simulation, plan.bound()).await?;
             }
-            simulation.oracle.note(format!("links become long: {distance:?}"));
+            simulation
+                .oracle
+                .note(format!("links become long: {distance:?}"));
             simulation.network.set_distance(distance);
             first_commit(&simulation, plan.bound()).await?;
             stable::check(&simulation).await?;
@@ -159,11 +168,17 @@ async fn simulate(options: RunOptions, plan: Plan, certificates: Certificates) -
         elections: history.leaders.len() as u64,
         lost_writes: simulation.lost_writes(),
         messages: (messages.sent, messages.lost, messages.repeated),
-        faults: plan.faults.iter().fold(BTreeMap::new(), |mut counts, (_, fault)| {
-            *counts.entry(fault.name().to_owned()).or_default() += 1;
-            counts
-        }),
-        last: violation.iter().flat_map(|_| history.trace.last().map(str::to_owned)).collect(),
+        faults: plan
+            .faults
+            .iter()
+            .fold(BTreeMap::new(), |mut counts, (_, fault)| {
+                *counts.entry(fault.name().to_owned()).or_default() += 1;
+                counts
+            }),
+        last: violation
+            .iter()
+            .flat_map(|_| history.trace.last().map(str::to_owned))
+            .collect(),
         violation,
     }
 }
@@ -173,7 +188,10 @@ async fn first_commit(simulation: &Simulation, bound: Duration) -> Result<(), Vi
     let nodes: Vec<_> = simulation.nodes().values().cloned().collect();
     for node in nodes {
         if !node.wait_applied(Revision(1), bound).await {
-            return Err(Violation::of(Property::Stable, format!("server {} applies no entry", node.id())));
+            return Err(Violation::of(
+                Property::Stable,
+                format!("server {} applies no entry", node.id()),
+            ));
         }
     }
     Ok(())
@@ -191,7 +209,10 @@ async fn converge(simulation: &Simulation, bound: Duration) -> Result<(), Violat
     if converged.await.is_ok() {
         return Ok(());
     }
-    Err(Violation::of(Property::Converges, format!("still different after {bound:?}: {difference}")))
+    Err(Violation::of(
+        Property::Converges,
+        format!("still different after {bound:?}: {difference}"),
+    ))
 }
 
 /// Receives the message of the first panic in any task. Empty until then.

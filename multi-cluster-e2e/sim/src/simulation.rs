@@ -61,22 +61,42 @@ impl Simulation {
         defect: Option<Defect>,
     ) -> Self {
         let network = Network::new(random.clone());
-        let address = |id| Member { api: format!("server-{id}:7400"), raft: format!("server-{id}:7401") };
+        let address = |id| Member {
+            api: format!("server-{id}:7400"),
+            raft: format!("server-{id}:7401"),
+        };
         let addresses: Vec<Member> = (1..=plan.servers + SPARES).map(address).collect();
-        let all: BTreeMap<ServerId, Member> = (1..).map(ServerId).zip(addresses.iter().cloned()).collect();
-        let initial: BTreeMap<ServerId, Member> = all.clone().into_iter().take(plan.servers).collect();
-        let settings =
-            Settings { snapshot_every: plan.snapshot_every, changes: plan.changes, defect, join: false };
-        let disks: Vec<SimulatedDisk> =
-            addresses.iter().map(|_| SimulatedDisk::new(random.clone(), defect)).collect();
-        let servers = certificates.servers.into_iter().zip(&disks).zip(1..).map(|((trust, disk), id)| {
-            // A spare server knows all addresses, so that it finds members even after changes.
-            let join = id > plan.servers as u64;
-            let members = if join { all.clone() } else { initial.clone() };
-            let settings = Settings { join, ..settings.clone() };
-            let server = Server::new(id, disk.clone(), trust, members, settings);
-            tokio::sync::Mutex::new(server)
-        });
+        let all: BTreeMap<ServerId, Member> =
+            (1..).map(ServerId).zip(addresses.iter().cloned()).collect();
+        let initial: BTreeMap<ServerId, Member> =
+            all.clone().into_iter().take(plan.servers).collect();
+        let settings = Settings {
+            snapshot_every: plan.snapshot_every,
+            changes: plan.changes,
+            defect,
+            join: false,
+        };
+        let disks: Vec<SimulatedDisk> = addresses
+            .iter()
+            .map(|_| SimulatedDisk::new(random.clone(), defect))
+            .collect();
+        let servers =
+            certificates
+                .servers
+                .into_iter()
+                .zip(&disks)
+                .zip(1..)
+                .map(|((trust, disk), id)| {
+                    // A spare server knows all addresses, so that it finds members even after changes.
+                    let join = id > plan.servers as u64;
+                    let members = if join { all.clone() } else { initial.clone() };
+                    let settings = Settings {
+                        join,
+                        ..settings.clone()
+                    };
+                    let server = Server::new(id, disk.clone(), trust, members, settings);
+                    tokio::sync::Mutex::new(server)
+                });
         let by_cluster = certificates.clusters.iter().map(|_| Vec::new()).collect();
         Self {
             network,
@@ -88,7 +108,10 @@ impl Simulation {
             nodes: Mutex::default(),
             disks,
             clusters: certificates.clusters,
-            agents: Mutex::new(Agents { by_cluster, started: 0 }),
+            agents: Mutex::new(Agents {
+                by_cluster,
+                started: 0,
+            }),
             addresses,
             defect,
         }
@@ -103,7 +126,10 @@ impl Simulation {
     /// The clusters, in order of their indexes.
     #[must_use]
     pub fn clusters(&self) -> Vec<ClusterId> {
-        self.clusters.iter().map(|(cluster, _)| cluster.clone()).collect()
+        self.clusters
+            .iter()
+            .map(|(cluster, _)| cluster.clone())
+            .collect()
     }
 
     /// The id of the server with index `number`.
@@ -137,30 +163,50 @@ impl Simulation {
     /// # Errors
     /// When it does not start.
     pub async fn start(&self, number: usize) -> Result<(), Violation> {
-        let Some(server) = self.servers.get(number) else { return Ok(()) };
+        let Some(server) = self.servers.get(number) else {
+            return Ok(());
+        };
         let mut server = server.lock().await;
         if server.running().is_some() || !self.members.present().contains(&number) {
             return Ok(());
         }
         let (id, start) = (server.id, server.next_start());
         self.oracle.note(format!("server {id} starts"));
-        let started = server.start(&self.network, self.oracle.hooks(id, start, self.defect)).await;
+        let started = server
+            .start(&self.network, self.oracle.hooks(id, start, self.defect))
+            .await;
         started.map_err(|error| {
             let error = federation_kit::exit::chain(&error).to_string();
-            Violation::of(Property::Restarts, format!("server {id} does not start: {error}"))
+            Violation::of(
+                Property::Restarts,
+                format!("server {id} does not start: {error}"),
+            )
         })?;
-        let (Some(running), Some(disk)) = (server.running(), self.disks.get(number)) else { return Ok(()) };
-        let listener = Listener { server: id, accept: running.accept.clone(), alive: running.alive.clone() };
+        let (Some(running), Some(disk)) = (server.running(), self.disks.get(number)) else {
+            return Ok(());
+        };
+        let listener = Listener {
+            server: id,
+            accept: running.accept.clone(),
+            alive: running.alive.clone(),
+        };
         self.listeners.open(self.member(number).api, listener);
         self.nodes().insert(number, running.node.clone());
         let (node, alive) = (running.node.clone(), running.alive.clone());
-        tokio::spawn(follow_leadership(self.oracle.clone(), disk.clone(), node, alive));
+        tokio::spawn(follow_leadership(
+            self.oracle.clone(),
+            disk.clone(),
+            node,
+            alive,
+        ));
         Ok(())
     }
 
     /// Crashes a server.
     pub async fn crash(&self, number: usize) {
-        let Some(server) = self.servers.get(number) else { return };
+        let Some(server) = self.servers.get(number) else {
+            return;
+        };
         self.nodes().remove(&number);
         let mut server = server.lock().await;
         self.oracle.note(format!("server {} crashes", server.id));
@@ -172,7 +218,8 @@ impl Simulation {
         self.crash(number).await;
         if let Some(server) = self.servers.get(number) {
             let mut server = server.lock().await;
-            self.oracle.note(format!("server {} gets an empty disk", server.id));
+            self.oracle
+                .note(format!("server {} gets an empty disk", server.id));
             server.replace_disk();
         }
     }
@@ -206,7 +253,10 @@ impl Simulation {
     /// The server that considers itself the leader.
     #[must_use]
     pub fn leader(&self) -> Option<usize> {
-        self.nodes().iter().find(|(_, node)| node.leadership().borrow().is_leader()).map(|(at, _)| *at)
+        self.nodes()
+            .iter()
+            .find(|(_, node)| node.leadership().borrow().is_leader())
+            .map(|(at, _)| *at)
     }
 
     fn agents(&self) -> MutexGuard<'_, Agents> {
@@ -216,26 +266,58 @@ impl Simulation {
     /// Starts another agent of a cluster, with the exports of the newest running one. `owner` is the instance id of a
     /// restarted agent.
     pub fn start_agent(&self, number: usize, owner: Option<InstanceId>) {
-        let Some((cluster, identity)) = self.clusters.get(number) else { return };
+        let Some((cluster, identity)) = self.clusters.get(number) else {
+            return;
+        };
         let agents = &mut *self.agents();
         agents.started += 1;
         let instance = owner.or_else(|| format!("{:032x}", agents.started).parse().ok());
-        let Some(registration) = instance.and_then(|instance| agent::registration(cluster, instance)) else {
+        let Some(registration) =
+            instance.and_then(|instance| agent::registration(cluster, instance))
+        else {
             return;
         };
-        let Some(running) = agents.by_cluster.get_mut(number) else { return };
-        let exports = running.last().map(|last| last.desired.borrow().exports.clone()).unwrap_or_default();
-        let desired = Publication { registration, bundle: None, exports };
-        self.oracle.note(format!("agent {cluster}/{} starts", agents.started));
+        let Some(running) = agents.by_cluster.get_mut(number) else {
+            return;
+        };
+        let exports = running
+            .last()
+            .map(|last| last.desired.borrow().exports.clone())
+            .unwrap_or_default();
+        let desired = Publication {
+            registration,
+            bundle: None,
+            exports,
+        };
+        self.oracle
+            .note(format!("agent {cluster}/{} starts", agents.started));
         let environment = (&self.network, &self.listeners, &self.oracle);
-        let addresses = self.addresses.iter().map(|member| member.api.clone()).collect();
-        running.push(Agent::start(environment, (number, agents.started), identity, addresses, desired));
+        let addresses = self
+            .addresses
+            .iter()
+            .map(|member| member.api.clone())
+            .collect();
+        running.push(Agent::start(
+            environment,
+            (number, agents.started),
+            identity,
+            addresses,
+            desired,
+        ));
     }
 
     /// Kills all agents of a cluster, and starts the one again that the cluster belongs to.
     pub fn restart_agent(&self, number: usize) {
-        let Some((cluster, _)) = self.clusters.get(number) else { return };
-        let newest = self.oracle.history().log.values().next_back().map(|entry| Arc::clone(&entry.state));
+        let Some((cluster, _)) = self.clusters.get(number) else {
+            return;
+        };
+        let newest = self
+            .oracle
+            .history()
+            .log
+            .values()
+            .next_back()
+            .map(|entry| Arc::clone(&entry.state));
         let owner = newest.and_then(|state| Some(state.session(cluster)?.instance.clone()));
         self.start_agent(number, owner);
         if let Some(running) = self.agents().by_cluster.get_mut(number)
@@ -251,8 +333,12 @@ impl Simulation {
     /// Changes the exports of a random agent of a cluster.
     pub fn change_desired(&self, number: usize, change: impl FnOnce(&ClusterId, &mut Publication)) {
         let agents = self.agents();
-        let Some(running) = agents.by_cluster.get(number) else { return };
-        let Some(at) = self.random.pick(&(0..running.len()).collect::<Vec<_>>()) else { return };
+        let Some(running) = agents.by_cluster.get(number) else {
+            return;
+        };
+        let Some(at) = self.random.pick(&(0..running.len()).collect::<Vec<_>>()) else {
+            return;
+        };
         if let Some(agent) = running.get(at) {
             let mut desired = Publication::clone(&agent.desired.borrow());
             change(&agent.cluster, &mut desired);
@@ -284,7 +370,12 @@ impl Simulation {
         if let Some(change) = self.members.in_progress() {
             return Some(format!("the operator has not finished {change:?}"));
         }
-        let present: Vec<_> = self.members.present().iter().map(|at| self.server_id(*at)).collect();
+        let present: Vec<_> = self
+            .members
+            .present()
+            .iter()
+            .map(|at| self.server_id(*at))
+            .collect();
         for node in self.nodes().values() {
             let members = node.status().members;
             let voters: Vec<_> = members
@@ -299,8 +390,11 @@ impl Simulation {
                 ));
             }
         }
-        let states: Vec<_> =
-            self.nodes().iter().map(|(at, node)| (*at, node.read(|state, _| state.clone()))).collect();
+        let states: Vec<_> = self
+            .nodes()
+            .iter()
+            .map(|(at, node)| (*at, node.read(|state, _| state.clone())))
+            .collect();
         let (_, first) = states.first()?;
         for (at, state) in &states {
             if state.revision() != first.revision() {
@@ -325,10 +419,17 @@ impl Simulation {
                 .values()
                 .map(|export| (export.service.clone(), version(export)))
                 .collect();
-            let stored = first.exports().filter(|export| export.cluster == agent.cluster);
-            let stored: Vec<_> = stored.map(|export| (export.service.clone(), version(export))).collect();
+            let stored = first
+                .exports()
+                .filter(|export| export.cluster == agent.cluster);
+            let stored: Vec<_> = stored
+                .map(|export| (export.service.clone(), version(export)))
+                .collect();
             if desired != stored {
-                return Some(format!("{} exports {desired:?} and the catalog has {stored:?}", agent.name));
+                return Some(format!(
+                    "{} exports {desired:?} and the catalog has {stored:?}",
+                    agent.name
+                ));
             }
         }
         None
@@ -339,7 +440,11 @@ impl Simulation {
     /// # Errors
     /// When an acknowledged entry is missing.
     pub fn check_acknowledged(&self) -> Result<(), Violation> {
-        let last = self.nodes().values().map(|node| *node.applied().borrow()).min();
+        let last = self
+            .nodes()
+            .values()
+            .map(|node| *node.applied().borrow())
+            .min();
         acknowledged::all_present(&self.oracle.history(), last.unwrap_or(Revision(0)))
     }
 

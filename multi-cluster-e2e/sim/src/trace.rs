@@ -22,15 +22,31 @@ impl Trace {
     #[must_use]
     pub fn new(verbose: bool) -> Self {
         let started = Instant::now();
-        Self { started, hash: 0xcbf2_9ce4_8422_2325, events: 0, last: VecDeque::new(), verbose }
+        Self {
+            started,
+            hash: 0xcbf2_9ce4_8422_2325,
+            events: 0,
+            last: VecDeque::new(),
+            verbose,
+        }
     }
 
     /// Records an event.
     pub fn note(&mut self, event: impl AsRef<str>) {
         let at = self.started.elapsed();
-        let line = format!("{:>7}.{:03} {}", at.as_secs(), at.subsec_millis(), event.as_ref());
+        let line = format!(
+            "{:>7}.{:03} {}",
+            at.as_secs(),
+            at.subsec_millis(),
+            event.as_ref()
+        );
         // FNV-1a over the time in microseconds and the text.
-        for byte in at.as_micros().to_le_bytes().into_iter().chain(event.as_ref().bytes()) {
+        for byte in at
+            .as_micros()
+            .to_le_bytes()
+            .into_iter()
+            .chain(event.as_ref().bytes())
+        {
             self.hash = (self.hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         }
         self.events += 1;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use federation_model::global_host::HostGrant;
 use federation_model::{
-    ClusterId, Command, DrainOptions, DrainScope, ExportScope, Operator, ServiceId, State, TokenHash,
-    Traffic, UnixMillis,
+    ClusterId, Command, DrainOptions, DrainScope, ExportScope, Operator, ServiceId, State,
+    TokenHash, Traffic, UnixMillis,
 };
 
 use crate::agent;
@@ -26,9 +26,12 @@ pub async fn change_exports(simulation: &Simulation, pace: (u64, u64)) -> Infall
     loop {
         let (low, high) = pace;
         tokio::time::sleep(simulation.random.millis(low, high)).await;
-        let cluster =
-            usize::try_from(simulation.random.number(0, clusters.len() as u64 - 1)).unwrap_or_default();
-        let Some(service) = simulation.random.pick(&SERVICES).and_then(|name| name.parse::<ServiceId>().ok())
+        let cluster = usize::try_from(simulation.random.number(0, clusters.len() as u64 - 1))
+            .unwrap_or_default();
+        let Some(service) = simulation
+            .random
+            .pick(&SERVICES)
+            .and_then(|name| name.parse::<ServiceId>().ok())
         else {
             continue;
         };
@@ -40,7 +43,11 @@ pub async fn change_exports(simulation: &Simulation, pace: (u64, u64)) -> Infall
                 desired.exports.remove(&service);
             } else {
                 let key = (service.clone(), cluster.clone(), version);
-                simulation.oracle.history().scopes.insert(key, scope.clone());
+                simulation
+                    .oracle
+                    .history()
+                    .scopes
+                    .insert(key, scope.clone());
                 let export = agent::export(cluster, &service, version, scope);
                 desired.exports.insert(service, Arc::new(export));
             }
@@ -67,9 +74,10 @@ pub async fn create_tokens(simulation: &Simulation) -> Infallible {
     loop {
         tokio::time::sleep(simulation.random.millis(50, 1_500)).await;
         let nodes: Vec<_> = simulation.nodes().values().cloned().collect();
-        let (Some(node), Some(cluster)) =
-            (simulation.random.pick(&nodes), simulation.clusters().first().cloned())
-        else {
+        let (Some(node), Some(cluster)) = (
+            simulation.random.pick(&nodes),
+            simulation.clusters().first().cloned(),
+        ) else {
             continue;
         };
         number += 1;
@@ -78,9 +86,16 @@ pub async fn create_tokens(simulation: &Simulation) -> Infallible {
             *byte = digit;
         }
         let expires = UnixMillis(u64::MAX);
-        let proposed = node.propose(vec![Command::CreateToken { hash, cluster, expires, by: None }]);
+        let proposed = node.propose(vec![Command::CreateToken {
+            hash,
+            cluster,
+            expires,
+            by: None,
+        }]);
         if let Ok(Ok(committed)) = tokio::time::timeout(Duration::from_secs(5), proposed).await {
-            simulation.oracle.token_acknowledged(hash, committed.revision);
+            simulation
+                .oracle
+                .token_acknowledged(hash, committed.revision);
         }
     }
 }
@@ -90,7 +105,9 @@ pub async fn steer_traffic(simulation: &Simulation) -> Infallible {
     loop {
         tokio::time::sleep(simulation.random.millis(200, 3_000)).await;
         let nodes: Vec<_> = simulation.nodes().values().cloned().collect();
-        let Some(node) = simulation.random.pick(&nodes) else { continue };
+        let Some(node) = simulation.random.pick(&nodes) else {
+            continue;
+        };
         if let Some(command) = node.read(|state, _| random_steering(&simulation.random, state)) {
             let _ = tokio::time::timeout(Duration::from_secs(5), node.propose(vec![command])).await;
         }
@@ -104,20 +121,39 @@ fn random_steering(random: &Random, state: &State) -> Option<Command> {
     Some(match random.number(0, 3) {
         0 => {
             let grants = [(cluster, HostGrant::default())].into();
-            Command::GrantHost { host: "www.example.com".parse().ok()?, grants, by }
+            Command::GrantHost {
+                host: "www.example.com".parse().ok()?,
+                grants,
+                by,
+            }
         }
         1 => {
             let (cluster, scope, drain) = random.pick(&Vec::from_iter(state.all_drains()))?;
-            let (cluster, scope, service) =
-                (cluster.clone(), scope.clone(), random.pick(&SERVICES)?.parse().ok()?);
-            Command::AbortDrain { cluster, scope, started_at: drain.at, service, failed_share: 500 }
+            let (cluster, scope, service) = (
+                cluster.clone(),
+                scope.clone(),
+                random.pick(&SERVICES)?.parse().ok()?,
+            );
+            Command::AbortDrain {
+                cluster,
+                scope,
+                started_at: drain.at,
+                service,
+                failed_share: 500,
+            }
         }
         _ => Command::StartDrain {
             cluster,
-            scope: random.pick(&["*", "demo/a", "zone=a"])?.parse::<DrainScope>().ok()?,
+            scope: random
+                .pick(&["*", "demo/a", "zone=a"])?
+                .parse::<DrainScope>()
+                .ok()?,
             to: random.pick(&[Traffic::NONE, Traffic::percent(50), Traffic::ALL])?,
             duration_ms: 0,
-            options: DrainOptions { close_after_ms: Some(0), ..DrainOptions::default() },
+            options: DrainOptions {
+                close_after_ms: Some(0),
+                ..DrainOptions::default()
+            },
             checked_at: Some(state.drain_sequence()),
             by,
         },

@@ -24,12 +24,20 @@ pub struct Problem {
 impl Problem {
     /// A problem of a whole file or crate.
     pub fn new(location: impl Into<String>, message: impl Into<String>) -> Self {
-        Self { location: location.into(), line: None, message: message.into() }
+        Self {
+            location: location.into(),
+            line: None,
+            message: message.into(),
+        }
     }
 
     /// A problem in one line of a file.
     pub fn in_line(path: impl Into<String>, line: usize, message: impl Into<String>) -> Self {
-        Self { location: path.into(), line: Some(line), message: message.into() }
+        Self {
+            location: path.into(),
+            line: Some(line),
+            message: message.into(),
+        }
     }
 }
 

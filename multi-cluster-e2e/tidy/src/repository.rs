@@ -10,12 +10,18 @@ const SKIPPED: [&str; 5] = ["target", ".git", ".lab", ".kind", "node_modules"];
 
 /// Extensions of text files.
 const EXTENSIONS: [&str; 16] = [
-    "css", "html", "js", "json", "lock", "md", "proto", "py", "rs", "sh", "snap", "toml", "tpl", "txt",
-    "yaml", "yml",
+    "css", "html", "js", "json", "lock", "md", "proto", "py", "rs", "sh", "snap", "toml", "tpl",
+    "txt", "yaml", "yml",
 ];
 
 /// Names of text files without a known extension.
-const NAMES: [&str; 5] = ["Dockerfile", "sample.Dockerfile", "Makefile", "LICENSE", "run"];
+const NAMES: [&str; 5] = [
+    "Dockerfile",
+    "sample.Dockerfile",
+    "Makefile",
+    "LICENSE",
+    "run",
+];
 
 /// One text file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +35,10 @@ pub struct TextFile {
 impl TextFile {
     /// Creates a file in memory, for tests of rules.
     pub fn sample(path: &str, text: &str) -> Self {
-        Self { path: path.to_owned(), text: text.to_owned() }
+        Self {
+            path: path.to_owned(),
+            text: text.to_owned(),
+        }
     }
 
     /// Whether this is Rust source that people edit.
@@ -46,7 +55,10 @@ impl TextFile {
 
     /// Lines with their numbers, from 1.
     pub fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
-        self.text.lines().enumerate().map(|(index, line)| (index + 1, line))
+        self.text
+            .lines()
+            .enumerate()
+            .map(|(index, line)| (index + 1, line))
     }
 }
 
@@ -71,7 +83,9 @@ pub fn text_files(root: &Path) -> anyhow::Result<Vec<TextFile>> {
 }
 
 fn read_directory(root: &Path, directory: &Path, files: &mut Vec<TextFile>) -> anyhow::Result<()> {
-    for entry in fs::read_dir(directory).with_context(|| format!("reading {}", directory.display()))? {
+    for entry in
+        fs::read_dir(directory).with_context(|| format!("reading {}", directory.display()))?
+    {
         let entry = entry?;
         let (path, name) = (entry.path(), entry.file_name());
         let name = name.to_string_lossy();
@@ -81,7 +95,10 @@ fn read_directory(root: &Path, directory: &Path, files: &mut Vec<TextFile>) -> a
         } else if kind.is_file() && is_text(&path, &name) {
             let relative = path.strip_prefix(root)?.to_string_lossy().into_owned();
             let bytes = fs::read(&path).with_context(|| format!("reading {relative}"))?;
-            files.push(TextFile { path: relative, text: String::from_utf8_lossy(&bytes).into_owned() });
+            files.push(TextFile {
+                path: relative,
+                text: String::from_utf8_lossy(&bytes).into_owned(),
+            });
         }
     }
     Ok(())
@@ -89,7 +106,9 @@ fn read_directory(root: &Path, directory: &Path, files: &mut Vec<TextFile>) -> a
 
 fn is_text(path: &Path, name: &str) -> bool {
     NAMES.contains(&name)
-        || path.extension().is_some_and(|extension| EXTENSIONS.iter().any(|known| extension == *known))
+        || path
+            .extension()
+            .is_some_and(|extension| EXTENSIONS.iter().any(|known| extension == *known))
 }
 
 #[cfg(test)]
@@ -99,7 +118,11 @@ mod tests {
     #[test]
     fn sources_are_read_and_build_outputs_are_not() {
         let files = text_files(&root()).unwrap();
-        assert!(files.iter().any(|file| file.path == "multi-cluster-e2e/tidy/src/repository.rs"));
+        assert!(
+            files
+                .iter()
+                .any(|file| file.path == "multi-cluster-e2e/tidy/src/repository.rs")
+        );
         assert!(files.iter().any(|file| file.path == ".ci/run"));
         assert!(!files.iter().any(|file| file.path.starts_with("target/")));
     }

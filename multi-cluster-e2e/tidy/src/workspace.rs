@@ -44,18 +44,31 @@ pub fn members(root: &Path) -> anyhow::Result<Vec<Member>> {
     let platform = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
     let metadata = MetadataCommand::new()
         .current_dir(root)
-        .other_options(["--locked".to_owned(), "--filter-platform".to_owned(), platform])
+        .other_options([
+            "--locked".to_owned(),
+            "--filter-platform".to_owned(),
+            platform,
+        ])
         .exec()
         .context("cargo metadata")?;
-    let resolve = metadata.resolve.as_ref().context("cargo metadata returned no dependency graph")?;
-    let names: BTreeMap<&PackageId, &str> =
-        metadata.packages.iter().map(|package| (&package.id, package.name.as_str())).collect();
+    let resolve = metadata
+        .resolve
+        .as_ref()
+        .context("cargo metadata returned no dependency graph")?;
+    let names: BTreeMap<&PackageId, &str> = metadata
+        .packages
+        .iter()
+        .map(|package| (&package.id, package.name.as_str()))
+        .collect();
     let graph: BTreeMap<&PackageId, Vec<&PackageId>> = resolve
         .nodes
         .iter()
         .map(|node| {
             let linked = node.deps.iter().filter(|dependency| {
-                dependency.dep_kinds.iter().any(|kind| kind.kind == DependencyKind::Normal)
+                dependency
+                    .dep_kinds
+                    .iter()
+                    .any(|kind| kind.kind == DependencyKind::Normal)
             });
             (&node.id, linked.map(|dependency| &dependency.pkg).collect())
         })
@@ -63,7 +76,12 @@ pub fn members(root: &Path) -> anyhow::Result<Vec<Member>> {
 
     let member = |package: &&Package| {
         let direct = |matches: fn(&Dependency) -> bool| {
-            package.dependencies.iter().filter(|d| matches(d)).map(|d| d.name.clone()).collect()
+            package
+                .dependencies
+                .iter()
+                .filter(|d| matches(d))
+                .map(|d| d.name.clone())
+                .collect()
         };
         let directory = package.manifest_path.parent()?.strip_prefix(root).ok()?;
         let linked = reachable(&package.id, &graph);

@@ -6,8 +6,9 @@ use std::os::unix::fs::PermissionsExt;
 use multi_cluster_e2e_tidy::Problem;
 use multi_cluster_e2e_tidy::repository::{self, TextFile};
 use multi_cluster_e2e_tidy::rules::{
-    banned_attributes, crate_edges, crate_manifests, disguised_conditions, document_links, machine_paths,
-    no_planted_defects, plain_words, pure_crates, required_files, source_files, specified_tests, test_sleeps,
+    banned_attributes, crate_edges, crate_manifests, disguised_conditions, document_links,
+    machine_paths, no_planted_defects, plain_words, pure_crates, required_files, source_files,
+    specified_tests, test_sleeps,
 };
 use multi_cluster_e2e_tidy::workspace::{self, Member};
 
@@ -21,22 +22,34 @@ fn members() -> Vec<Member> {
 
 #[track_caller]
 fn assert_none(problems: &[Problem]) {
-    let list: String = problems.iter().map(|problem| format!("  {problem}\n")).collect();
+    let list: String = problems
+        .iter()
+        .map(|problem| format!("  {problem}\n"))
+        .collect();
     assert!(problems.is_empty(), "{} problems:\n{list}", problems.len());
 }
 
 #[test]
 fn crates_depend_only_on_allowed_crates() {
     let members = members();
-    assert!(members.len() > 10, "the workspace was not read: {members:?}");
+    assert!(
+        members.len() > 10,
+        "the workspace was not read: {members:?}"
+    );
     assert_none(&crate_edges::problems(&members));
 }
 
 #[test]
 fn pure_crates_link_no_runtime() {
     let members = members();
-    let kit = members.iter().find(|member| member.name == "federation-kit").unwrap();
-    assert!(kit.linked.contains("mio"), "indirect dependencies were not read");
+    let kit = members
+        .iter()
+        .find(|member| member.name == "federation-kit")
+        .unwrap();
+    assert!(
+        kit.linked.contains("mio"),
+        "indirect dependencies were not read"
+    );
     assert_none(&pure_crates::problems(&members, &repository::root()));
 }
 
@@ -83,7 +96,9 @@ fn shipped_programs_contain_no_planted_defects() {
 #[test]
 fn links_in_docs_resolve() {
     let root = repository::root();
-    assert_none(&document_links::problems(&files(), |path| root.join(path).exists()));
+    assert_none(&document_links::problems(&files(), |path| {
+        root.join(path).exists()
+    }));
 }
 
 #[test]
@@ -98,9 +113,16 @@ fn required_files_exist() {
 
 #[test]
 fn scripts_can_be_run() {
-    for script in [".ci/run", "deploy/setup/envoy.sh", "deploy/setup/prometheus.sh", "deploy/setup/tools.sh"]
-    {
-        let mode = fs::metadata(repository::root().join(script)).unwrap().permissions().mode();
+    for script in [
+        ".ci/run",
+        "deploy/setup/envoy.sh",
+        "deploy/setup/prometheus.sh",
+        "deploy/setup/tools.sh",
+    ] {
+        let mode = fs::metadata(repository::root().join(script))
+            .unwrap()
+            .permissions()
+            .mode();
         assert_ne!(mode & 0o100, 0, "{script} is not executable");
     }
 }

@@ -97,8 +97,14 @@ impl Fault {
             Self::Kill(_) => FaultKind::KillOne,
             Self::Restart(_) => FaultKind::Restart,
             Self::Pause(_) => FaultKind::Pause,
-            Self::Split { traffic: Traffic::Slow(_), .. } => FaultKind::Slow,
-            Self::Split { direction: CutDirection::Both, .. } => FaultKind::Split,
+            Self::Split {
+                traffic: Traffic::Slow(_),
+                ..
+            } => FaultKind::Slow,
+            Self::Split {
+                direction: CutDirection::Both,
+                ..
+            } => FaultKind::Split,
             Self::Split { .. } => FaultKind::SplitOneWay,
             Self::CutClients { .. } => FaultKind::CutClients,
             Self::KillAgent(_) => FaultKind::KillAgent,
@@ -112,8 +118,15 @@ impl fmt::Display for Fault {
             Self::Kill(servers) => write!(f, "kill servers {servers:?}"),
             Self::Restart(server) => write!(f, "restart server {server}"),
             Self::Pause(servers) => write!(f, "freeze servers {servers:?}"),
-            Self::Split { minority, traffic, direction } => {
-                write!(f, "partition servers {minority:?} ({traffic:?}, {direction:?})")
+            Self::Split {
+                minority,
+                traffic,
+                direction,
+            } => {
+                write!(
+                    f,
+                    "partition servers {minority:?} ({traffic:?}, {direction:?})"
+                )
             }
             Self::CutClients { server, traffic } => {
                 write!(f, "cut clients off from server {server} ({traffic:?})")
@@ -137,7 +150,8 @@ pub struct ScheduledFault {
 /// Returns the faults of one round, sorted by start. The result depends only on the arguments, also in later
 /// versions.
 pub fn schedule(seed: u64, round: u64, servers: u64, agents: usize) -> Vec<ScheduledFault> {
-    let mut random = StdRng::seed_from_u64(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15).wrapping_add(round));
+    let mut random =
+        StdRng::seed_from_u64(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15).wrapping_add(round));
     let count = random.random_range(1..=3);
     let mut scheduled: Vec<ScheduledFault> = (0..count)
         .map(|_| ScheduledFault {
@@ -168,19 +182,34 @@ fn fault(random: &mut StdRng, servers: u64, agents: usize) -> Fault {
                 .choose(random)
                 .copied()
                 .unwrap_or(CutDirection::Outgoing);
-            Fault::Split { minority: minority(random, servers), traffic: Traffic::Held, direction }
+            Fault::Split {
+                minority: minority(random, servers),
+                traffic: Traffic::Held,
+                direction,
+            }
         }
         17 => {
             let slow = Traffic::Slow(Duration::from_millis(random.random_range(20..400)));
-            Fault::Split { minority: minority(random, servers), traffic: slow, direction: CutDirection::Both }
+            Fault::Split {
+                minority: minority(random, servers),
+                traffic: slow,
+                direction: CutDirection::Both,
+            }
         }
-        18 => Fault::CutClients { server: one, traffic: cut(random) },
+        18 => Fault::CutClients {
+            server: one,
+            traffic: cut(random),
+        },
         _ => Fault::KillAgent(random.random_range(0..agents.max(1))),
     }
 }
 
 fn cut(random: &mut StdRng) -> Traffic {
-    if random.random() { Traffic::Held } else { Traffic::Refused }
+    if random.random() {
+        Traffic::Held
+    } else {
+        Traffic::Refused
+    }
 }
 
 /// A random minority of the servers, at least one.
@@ -198,8 +227,9 @@ mod tests {
     #[test]
     fn schedule_depends_only_on_the_seed() {
         assert_eq!(schedule(7, 3, 3, 4), schedule(7, 3, 3, 4));
-        let different =
-            (0..10).filter(|round| schedule(7, *round, 3, 4) != schedule(8, *round, 3, 4)).count();
+        let different = (0..10)
+            .filter(|round| schedule(7, *round, 3, 4) != schedule(8, *round, 3, 4))
+            .count();
         assert_eq!(different, 10);
     }
 
@@ -207,7 +237,8 @@ mod tests {
     fn hundred_rounds_contain_every_kind_of_fault() {
         for servers in [3, 5] {
             let all = (0..100).flat_map(|round| schedule(1, round, servers, 4));
-            let kinds: BTreeSet<FaultKind> = all.map(|scheduled| scheduled.fault.kind(servers)).collect();
+            let kinds: BTreeSet<FaultKind> =
+                all.map(|scheduled| scheduled.fault.kind(servers)).collect();
             let expected = if servers == 3 { 9 } else { 10 };
             assert_eq!(kinds.len(), expected, "{servers} servers: {kinds:?}");
         }

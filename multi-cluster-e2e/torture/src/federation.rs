@@ -40,7 +40,12 @@ pub struct FederationSpec {
 
 impl Default for FederationSpec {
     fn default() -> Self {
-        Self { servers: 3, clusters: 4, services: 3, switch_servers: true }
+        Self {
+            servers: 3,
+            clusters: 4,
+            services: 3,
+            switch_servers: true,
+        }
     }
 }
 
@@ -107,7 +112,9 @@ impl Federation {
         let services = (1..=spec.services).map(|number| format!("demo/s{number}").parse());
         let services = services.collect::<Result<Vec<ServiceId>, _>>()?;
         for (number, id) in ids.iter().enumerate() {
-            let member = Arc::new(Member::join(&self.servers, self.known_servers.clone(), id.clone()).await?);
+            let member = Arc::new(
+                Member::join(&self.servers, self.known_servers.clone(), id.clone()).await?,
+            );
             let objects = Arc::new(Objects::new(id.clone(), self.servers.clusterset(), number)?);
             let agent = Agent::start(&member, 1, objects.subscribe(), &self.recorder)?;
             let agent = Arc::new(RwLock::new(agent));
@@ -128,7 +135,12 @@ impl Federation {
                 };
                 self.writers.spawn(writer.run());
             }
-            self.clusters.push(Cluster { member, objects, agent, agent_number: 1 });
+            self.clusters.push(Cluster {
+                member,
+                objects,
+                agent,
+                agent_number: 1,
+            });
         }
         Ok(())
     }
@@ -174,11 +186,13 @@ impl Federation {
         let mut readers = Vec::new();
         for id in self.servers.ids() {
             let poll = || async {
-                Ok(match operator::read(&self.servers, id, acknowledged, &self.recorder).await {
-                    Ok(revision) if revision >= acknowledged => Condition::Met(()),
-                    Ok(revision) => Condition::NotMet(format!("revision {revision}")),
-                    Err(error) => Condition::NotMet(format!("{error:#}")),
-                })
+                Ok(
+                    match operator::read(&self.servers, id, acknowledged, &self.recorder).await {
+                        Ok(revision) if revision >= acknowledged => Condition::Met(()),
+                        Ok(revision) => Condition::NotMet(format!("revision {revision}")),
+                        Err(error) => Condition::NotMet(format!("{error:#}")),
+                    },
+                )
             };
             wait_until(
                 &format!("server {id} to reach the acknowledged revision {acknowledged}"),
@@ -226,12 +240,19 @@ impl Federation {
     /// # Errors
     /// If there is no such agent, or the new one does not start.
     pub async fn replace_agent(&mut self, number: usize) -> anyhow::Result<()> {
-        let cluster = self.clusters.get_mut(number).with_context(|| format!("there is no agent {number}"))?;
+        let cluster = self
+            .clusters
+            .get_mut(number)
+            .with_context(|| format!("there is no agent {number}"))?;
         // Writers hold the read lock while they change objects, so the new agent sees every such change.
         let mut agent = cluster.agent.write().await;
         cluster.agent_number += 1;
-        *agent =
-            Agent::start(&cluster.member, cluster.agent_number, cluster.objects.subscribe(), &self.recorder)?;
+        *agent = Agent::start(
+            &cluster.member,
+            cluster.agent_number,
+            cluster.objects.subscribe(),
+            &self.recorder,
+        )?;
         Ok(())
     }
 
@@ -249,13 +270,18 @@ impl Federation {
             tokio::time::timeout(SETTLE_TIMEOUT, open_writes.wait_for(|open| *open == 0)).await
         else {
             let open = *self.open_writes.borrow();
-            bail!("{open} writes were not acknowledged within {SETTLE_TIMEOUT:?} after the last fault");
+            bail!(
+                "{open} writes were not acknowledged within {SETTLE_TIMEOUT:?} after the last fault"
+            );
         };
         finished?;
         self.recorder.writers_paused();
         let acknowledged = self.recorder.acknowledged_revision();
-        let mut watchers: Vec<WatcherName> =
-            self.raw_watches.iter().map(|watch| watch.watcher.clone()).collect();
+        let mut watchers: Vec<WatcherName> = self
+            .raw_watches
+            .iter()
+            .map(|watch| watch.watcher.clone())
+            .collect();
         for cluster in &self.clusters {
             watchers.push(cluster.agent.read().await.watcher.clone());
         }
@@ -293,7 +319,13 @@ impl Federation {
                 Condition::NotMet(format!("revision {acknowledged}"))
             })
         };
-        wait_until(&format!("a write after revision {revision}"), SETTLE_TIMEOUT, poll).await.map(drop)
+        wait_until(
+            &format!("a write after revision {revision}"),
+            SETTLE_TIMEOUT,
+            poll,
+        )
+        .await
+        .map(drop)
     }
 
     /// Resumes paused writers.

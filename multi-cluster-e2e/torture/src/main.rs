@@ -71,14 +71,20 @@ async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     if let Some(path) = &arguments.check {
         return check_file(path, arguments.output);
     }
-    let seed = arguments.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
+    let seed = arguments
+        .seed
+        .unwrap_or_else(|| u64::from(rand::random::<u32>()));
     let federation = FederationSpec {
         servers: arguments.servers,
         clusters: usize::from(arguments.clusters),
         services: usize::from(arguments.services),
         ..FederationSpec::default()
     };
-    let options = Options { rounds: arguments.rounds, seed, federation };
+    let options = Options {
+        rounds: arguments.rounds,
+        seed,
+        federation,
+    };
     eprintln!("isthmus-torture: seed {seed}");
     let rounds = outcome::run(&options, |line| eprintln!("isthmus-torture: {line}"));
     let (outcome, history) = tokio::select! {
@@ -93,8 +99,11 @@ async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         print_outcome(&outcome, arguments.output)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let path = arguments.history.unwrap_or_else(|| PathBuf::from(format!("torture-{seed}.jsonl")));
-    std::fs::write(&path, history.to_lines()?).with_context(|| format!("cannot write {}", path.display()))?;
+    let path = arguments
+        .history
+        .unwrap_or_else(|| PathBuf::from(format!("torture-{seed}.jsonl")));
+    std::fs::write(&path, history.to_lines()?)
+        .with_context(|| format!("cannot write {}", path.display()))?;
     print_outcome(&outcome, arguments.output)?;
     eprintln!(
         "isthmus-torture: a check failed; to repeat the faults: --seed {seed} --servers {} --rounds {}; to check the history again: --check {}",
@@ -106,16 +115,24 @@ async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 }
 
 fn check_file(path: &Path, output: Output) -> anyhow::Result<ExitCode> {
-    let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let text =
+        std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     let report = check(&History::from_lines(&text)?);
     let violations: Vec<String> = report.violations.iter().map(ToString::to_string).collect();
     match output {
         Output::Json => {
-            println!("{}", serde_json::json!({ "counts": report.counts, "violations": violations }));
+            println!(
+                "{}",
+                serde_json::json!({ "counts": report.counts, "violations": violations })
+            );
         }
         Output::Table => print_table(&[], &report.counts, &violations),
     }
-    Ok(if violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    Ok(if violations.is_empty() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::from(1)
+    })
 }
 
 fn print_outcome(outcome: &Outcome, output: Output) -> anyhow::Result<()> {
@@ -125,9 +142,15 @@ fn print_outcome(outcome: &Outcome, output: Output) -> anyhow::Result<()> {
             let mut rows = vec![("rounds".to_owned(), outcome.rounds)];
             for (kind, count) in &outcome.faults {
                 let kind = serde_json::to_value(kind)?;
-                rows.push((format!("faults: {}", kind.as_str().unwrap_or_default()), *count));
+                rows.push((
+                    format!("faults: {}", kind.as_str().unwrap_or_default()),
+                    *count,
+                ));
             }
-            rows.push(("longest time between writes, ms".to_owned(), outcome.longest_write_gap_millis));
+            rows.push((
+                "longest time between writes, ms".to_owned(),
+                outcome.longest_write_gap_millis,
+            ));
             print_table(&rows, &outcome.counts, &outcome.violations);
         }
     }

@@ -26,7 +26,10 @@ impl From<Traffic> for network::Traffic {
             Traffic::Open => Self::default(),
             Traffic::Held => Self::Held,
             Traffic::Refused => Self::Refused,
-            Traffic::Slow(delay) => Self::Open(Quality { round_trip: delay * 2, ..Quality::default() }),
+            Traffic::Slow(delay) => Self::Open(Quality {
+                round_trip: delay * 2,
+                ..Quality::default()
+            }),
         }
     }
 }
@@ -43,14 +46,21 @@ pub struct ServerPids(Arc<Mutex<BTreeMap<u64, u32>>>);
 impl ServerPids {
     /// Records the pid of a started server.
     pub fn set(&self, server: u64, pid: u32) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(server, pid);
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(server, pid);
     }
 
     /// Finds the server that opened a connection. Connections of other processes are closed.
     pub fn server_lookup(&self) -> ClientLookup<Peer> {
         let pids = self.clone();
         Box::new(move |from, to| {
-            let pids = pids.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let pids = pids
+                .0
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone();
             match socket_owner(from, to, pids) {
                 SocketOwner::Process(server) => SocketOwner::Process(Peer::Server(server)),
                 SocketOwner::OtherProcess | SocketOwner::Closed => SocketOwner::Closed,

@@ -53,7 +53,11 @@ pub async fn run(options: &Options, progress: impl Fn(&str)) -> anyhow::Result<(
     Ok((outcome, history))
 }
 
-async fn rounds(federation: &mut Federation, options: &Options, progress: impl Fn(&str)) -> Outcome {
+async fn rounds(
+    federation: &mut Federation,
+    options: &Options,
+    progress: impl Fn(&str),
+) -> Outcome {
     let mut outcome = Outcome {
         seed: options.seed,
         servers: options.federation.servers,
@@ -64,9 +68,17 @@ async fn rounds(federation: &mut Federation, options: &Options, progress: impl F
         violations: Vec::new(),
     };
     for number in 1..=options.rounds {
-        let faults = fault::schedule(options.seed, number, options.federation.servers, federation.agents());
+        let faults = fault::schedule(
+            options.seed,
+            number,
+            options.federation.servers,
+            federation.agents(),
+        );
         for scheduled in &faults {
-            *outcome.faults.entry(scheduled.fault.kind(options.federation.servers)).or_default() += 1;
+            *outcome
+                .faults
+                .entry(scheduled.fault.kind(options.federation.servers))
+                .or_default() += 1;
         }
         let ran = round::run(federation, number, &faults).await;
         outcome.rounds = number;
@@ -77,14 +89,19 @@ async fn rounds(federation: &mut Federation, options: &Options, progress: impl F
                 outcome.violations = report.violations.iter().map(ToString::to_string).collect();
             }
             Err(error) => {
-                let logs =
-                    federation.servers.ids().into_iter().map(|id| {
-                        format!("last log lines of server {id}:\n{}", federation.servers.log_tail(id))
-                    });
+                let logs = federation.servers.ids().into_iter().map(|id| {
+                    format!(
+                        "last log lines of server {id}:\n{}",
+                        federation.servers.log_tail(id)
+                    )
+                });
                 outcome.violations = std::iter::once(format!("{error:#}")).chain(logs).collect();
             }
         }
-        let faults: Vec<String> = faults.iter().map(|scheduled| scheduled.fault.to_string()).collect();
+        let faults: Vec<String> = faults
+            .iter()
+            .map(|scheduled| scheduled.fault.to_string())
+            .collect();
         progress(&format!(
             "round {number}: {}; {} writes acknowledged, {} watch events, {} violations",
             faults.join(", "),

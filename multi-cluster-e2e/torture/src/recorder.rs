@@ -41,7 +41,10 @@ impl Recorder {
     pub fn acknowledged(&self, write: WriteId, revision: Revision) {
         let mut records = self.lock();
         records.acknowledged = records.acknowledged.max(revision);
-        records.events.push(Event::Acknowledged { write, revision: Some(revision) });
+        records.events.push(Event::Acknowledged {
+            write,
+            revision: Some(revision),
+        });
         let now = Instant::now();
         if let Some(before) = records.last_write.replace(now) {
             records.longest_write_gap = records.longest_write_gap.max(now.duration_since(before));
@@ -57,8 +60,8 @@ impl Recorder {
     pub fn watched(&self, events: impl IntoIterator<Item = Event>) {
         let mut records = self.lock();
         for event in events {
-            if let Event::SnapshotEnded { watcher, revision } | Event::Progressed { watcher, revision } =
-                &event
+            if let Event::SnapshotEnded { watcher, revision }
+            | Event::Progressed { watcher, revision } = &event
             {
                 records.positions.insert(watcher.clone(), *revision);
             }
@@ -83,7 +86,11 @@ impl Recorder {
 
     /// The revision that a watcher has reached. Zero before its first complete snapshot.
     pub fn position(&self, watcher: &WatcherName) -> Revision {
-        self.lock().positions.get(watcher).copied().unwrap_or_default()
+        self.lock()
+            .positions
+            .get(watcher)
+            .copied()
+            .unwrap_or_default()
     }
 
     /// The longest time between two acknowledged writes, without pauses of the writers.
@@ -93,7 +100,9 @@ impl Recorder {
 
     /// Everything that was recorded so far.
     pub fn history(&self) -> History {
-        History { events: self.lock().events.clone() }
+        History {
+            events: self.lock().events.clone(),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Records> {

@@ -46,8 +46,15 @@ pub async fn run(
 
 fn steps(faults: &[ScheduledFault]) -> Vec<(Duration, Step)> {
     let start_and_end = |scheduled: &ScheduledFault| {
-        let ScheduledFault { start, duration, fault } = scheduled.clone();
-        [(start, Step::Start(fault.clone())), (start + duration, Step::End(fault))]
+        let ScheduledFault {
+            start,
+            duration,
+            fault,
+        } = scheduled.clone();
+        [
+            (start, Step::Start(fault.clone())),
+            (start + duration, Step::End(fault)),
+        ]
     };
     let mut steps: Vec<_> = faults.iter().flat_map(start_and_end).collect();
     steps.sort_by_key(|(at, _)| *at);
@@ -72,7 +79,11 @@ async fn start(federation: &mut Federation, fault: Fault) -> anyhow::Result<()> 
                 federation.servers.pause(server).await?;
             }
         }
-        Fault::Split { minority, traffic, direction } => split(federation, &minority, traffic, direction),
+        Fault::Split {
+            minority,
+            traffic,
+            direction,
+        } => split(federation, &minority, traffic, direction),
         Fault::CutClients { server, traffic } => federation.set_client_traffic(server, traffic),
         Fault::KillAgent(agent) => federation.replace_agent(agent).await?,
     }
@@ -85,15 +96,17 @@ async fn end(federation: &mut Federation, fault: Fault) -> anyhow::Result<()> {
         Fault::Kill(servers) if servers.len() == federation.servers.ids().len() => {
             federation.verify_servers().await?;
         }
-        Fault::Kill(servers) => {
-            servers.into_iter().try_for_each(|server| federation.servers.start(server))?
-        }
+        Fault::Kill(servers) => servers
+            .into_iter()
+            .try_for_each(|server| federation.servers.start(server))?,
         Fault::Pause(servers) => {
             for server in servers {
                 federation.servers.resume(server).await?;
             }
         }
-        Fault::Split { minority, .. } => split(federation, &minority, Traffic::Open, CutDirection::Both),
+        Fault::Split { minority, .. } => {
+            split(federation, &minority, Traffic::Open, CutDirection::Both)
+        }
         Fault::CutClients { server, .. } => federation.set_client_traffic(server, Traffic::Open),
         Fault::Restart(_) | Fault::KillAgent(_) => {}
     }
@@ -106,7 +119,12 @@ fn split(
     traffic: Traffic,
     direction: CutDirection,
 ) {
-    for server in federation.servers.ids().into_iter().filter(|server| !minority.contains(server)) {
+    for server in federation
+        .servers
+        .ids()
+        .into_iter()
+        .filter(|server| !minority.contains(server))
+    {
         for cut in minority {
             let (cut, other) = (Peer::Server(*cut), Peer::Server(server));
             if direction != CutDirection::Incoming {

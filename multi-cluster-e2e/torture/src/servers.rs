@@ -76,7 +76,10 @@ impl Servers {
     /// If a program is missing or a file cannot be written.
     pub fn prepare(network: Network) -> anyhow::Result<Self> {
         let binaries = Binaries::locate()?;
-        let (program, cli) = (binaries.program("isthmus-server")?, binaries.program("isthmus")?);
+        let (program, cli) = (
+            binaries.program("isthmus-server")?,
+            binaries.program("isthmus")?,
+        );
         let supervisor = Supervisor::new(Reaper::start(&binaries.program("isthmus-lab")?)?);
         let layout = Layout::temporary()?;
         for path in layout.removed_at_end() {
@@ -126,9 +129,17 @@ impl Servers {
         self.launch(id, &self.members(), true)?;
         let ServerAddresses { api, raft, http } = self.addresses_of(id)?;
         // A server is not ready before it is a member, but it is live.
-        let poll = || async { Ok(Condition::from_result(self.observer.get(http, "/livez").await)) };
+        let poll = || async {
+            Ok(Condition::from_result(
+                self.observer.get(http, "/livez").await,
+            ))
+        };
         wait_until(&format!("server {id} to be live"), READY_TIMEOUT, poll).await?;
-        let (number, api, raft) = (id.to_string(), api.proxy.to_string(), raft.proxy.to_string());
+        let (number, api, raft) = (
+            id.to_string(),
+            api.proxy.to_string(),
+            raft.proxy.to_string(),
+        );
         // The CLI must give up first, because it reports the cause.
         let timeout = format!("{}s", READY_TIMEOUT.as_secs() - 10);
         self.run_isthmus(&[
@@ -152,7 +163,8 @@ impl Servers {
     /// # Errors
     /// If the `isthmus` command fails.
     pub async fn remove(&mut self, id: u64) -> anyhow::Result<()> {
-        self.run_isthmus(&["members", "remove", &id.to_string()]).await?;
+        self.run_isthmus(&["members", "remove", &id.to_string()])
+            .await?;
         self.stop(id).await?;
         self.addresses.remove(&id);
         Ok(())
@@ -228,7 +240,9 @@ impl Servers {
         let (api, raft, http) = (pick()?, pick()?, pick()?);
         let any = (Ipv4Addr::LOCALHOST, 0).into();
         let proxied = |real, lookup| {
-            let proxy = self.network.start_proxy(any, Peer::Server(id), real, lookup)?;
+            let proxy = self
+                .network
+                .start_proxy(any, Peer::Server(id), real, lookup)?;
             anyhow::Ok(ProxiedAddress { real, proxy })
         };
         let addresses = ServerAddresses {
@@ -241,10 +255,18 @@ impl Servers {
     }
 
     fn members(&self) -> Vec<(u64, ServerAddresses)> {
-        self.addresses.iter().map(|(id, addresses)| (*id, *addresses)).collect()
+        self.addresses
+            .iter()
+            .map(|(id, addresses)| (*id, *addresses))
+            .collect()
     }
 
-    fn launch(&self, id: u64, members: &[(u64, ServerAddresses)], join: bool) -> anyhow::Result<()> {
+    fn launch(
+        &self,
+        id: u64,
+        members: &[(u64, ServerAddresses)],
+        join: bool,
+    ) -> anyhow::Result<()> {
         let addresses = self.addresses_of(id)?;
         let dir = self.layout.server(id);
         create_private_dir(&dir)?;
@@ -280,7 +302,10 @@ impl Servers {
     /// # Errors
     /// If there is no such server.
     pub fn addresses_of(&self, id: u64) -> anyhow::Result<ServerAddresses> {
-        self.addresses.get(&id).copied().with_context(|| format!("there is no server {id}"))
+        self.addresses
+            .get(&id)
+            .copied()
+            .with_context(|| format!("there is no server {id}"))
     }
 
     /// The name of the clusterset.
@@ -290,7 +315,10 @@ impl Servers {
 
     /// The client addresses, by server number.
     pub fn addresses(&self) -> BTreeMap<u64, String> {
-        self.addresses.iter().map(|(id, addresses)| (*id, addresses.api.proxy.to_string())).collect()
+        self.addresses
+            .iter()
+            .map(|(id, addresses)| (*id, addresses.api.proxy.to_string()))
+            .collect()
     }
 
     /// Creates an operator's client for the servers at these addresses.
@@ -328,7 +356,10 @@ impl Servers {
                 self.pids.set(id, self.supervisor.start(&name(id))?);
                 Ok(())
             }
-            Status::Exited { how } => bail!("server {id} exited unexpectedly ({how})\n{}", self.log_tail(id)),
+            Status::Exited { how } => bail!(
+                "server {id} exited unexpectedly ({how})\n{}",
+                self.log_tail(id)
+            ),
         }
     }
 
@@ -361,9 +392,12 @@ impl Servers {
             Ok(Condition::from_result(self.observer.ready(http).await))
         };
         let waited = wait_until(&format!("server {id} to be ready"), READY_TIMEOUT, poll).await;
-        waited
-            .map(drop)
-            .map_err(|error| error.context(format!("last log lines of server {id}:\n{}", self.log_tail(id))))
+        waited.map(drop).map_err(|error| {
+            error.context(format!(
+                "last log lines of server {id}:\n{}",
+                self.log_tail(id)
+            ))
+        })
     }
 
     /// The last log lines of a server.

@@ -128,8 +128,15 @@ impl Agent {
     /// # Errors
     /// If the agent cannot join and has no view to serve.
     pub async fn run(self, process: &Process) -> Result<(), Failure> {
-        let Addresses { local, control, dns, http } = self.addresses();
-        let Config { cluster, source, .. } = &*self.config;
+        let Addresses {
+            local,
+            control,
+            dns,
+            http,
+        } = self.addresses();
+        let Config {
+            cluster, source, ..
+        } = &*self.config;
         tracing::info!(%cluster, %source, %local, ?control, %dns, %http, "listening");
         let (tasks, drain) = (&process.tasks, &process.drain);
         tasks.spawn("admin", self.admin.run(drain.clone()));
@@ -140,12 +147,20 @@ impl Agent {
         tasks.spawn_fallible("dns", self.dns.run(drain.signaled()));
         let (probes, traffic) = (self.local_api.probes(), self.local_api.traffic());
         let loads = self.status.loads.clone();
-        tasks.spawn("demand", loads.clone().run(traffic.demand().clone(), drain.clone()));
+        tasks.spawn(
+            "demand",
+            loads.clone().run(traffic.demand().clone(), drain.clone()),
+        );
         tasks.spawn_fallible("local api", self.local_api.run(drain.signaled()));
-        let distributed_cas = self.kubernetes.as_ref().and_then(KubernetesTasks::distributed_cas);
+        let distributed_cas = self
+            .kubernetes
+            .as_ref()
+            .and_then(KubernetesTasks::distributed_cas);
         let (mut kubernetes, updates) = match self.kubernetes {
             Some(kubernetes) => {
-                let (planner, updates) = kubernetes.start(&self.config, &self.leadership, process).await?;
+                let (planner, updates) = kubernetes
+                    .start(&self.config, &self.leadership, process)
+                    .await?;
                 (Some(planner), Some(updates))
             }
             None => (None, None),
@@ -159,31 +174,48 @@ impl Agent {
             let _ = timeout(SIDECARS_TIMEOUT, mesh.listed()).await;
         }
         let mut local_views = LocalViewCache::new(cluster_facts(&self.config));
-        let [lists_endpoints, keeps_connections, knows_paths] =
-            [Capability::SelectsEndpoints, Capability::KeepsConnections, Capability::KnowsPaths].map(
-                |capability| {
-                    let at_start = capability.is_assumed_at_start(&self.view.borrow(), &self.config.cluster);
-                    let (allowed, seen) = watch::channel(at_start);
-                    let follow =
-                        capability.follow_gateways(self.status.gateways.clone(), allowed, drain.clone());
-                    tasks.spawn("gateway capability", follow);
-                    seen
-                },
-            );
+        let [lists_endpoints, keeps_connections, knows_paths] = [
+            Capability::SelectsEndpoints,
+            Capability::KeepsConnections,
+            Capability::KnowsPaths,
+        ]
+        .map(|capability| {
+            let at_start =
+                capability.is_assumed_at_start(&self.view.borrow(), &self.config.cluster);
+            let (allowed, seen) = watch::channel(at_start);
+            let follow =
+                capability.follow_gateways(self.status.gateways.clone(), allowed, drain.clone());
+            tasks.spawn("gateway capability", follow);
+            seen
+        });
         local_views.set_gateways_keep_connections(*keeps_connections.borrow());
         let clock = ClustersetClock(Arc::clone(&self.client));
         let local = local_views.get(&source, &self.view.borrow(), mesh.as_mut(), clock.now());
         let gateway_hosts = self.gateway_hosts;
-        let gateways = own_gateways(&self.config, kubernetes.as_mut(), &gateway_hosts, &self.view.borrow());
+        let gateways = own_gateways(
+            &self.config,
+            kubernetes.as_mut(),
+            &gateway_hosts,
+            &self.view.borrow(),
+        );
         // Only now, because the resolver forgets the saved answers of names that are not in use.
         tasks.spawn("gateway host names", self.host_resolver.run(drain.clone()));
         let bundle = self.plan_config.bundle.clone();
-        let support =
-            GatewaySupport { lists_endpoints: *lists_endpoints.borrow(), knows_paths: *knows_paths.borrow() };
+        let support = GatewaySupport {
+            lists_endpoints: *lists_endpoints.borrow(),
+            knows_paths: *knows_paths.borrow(),
+        };
         let ingress_hosts = self.global_hosts.start(&self.status, process);
         let hosts = Arc::clone(&ingress_hosts.borrow());
-        let publication =
-            publication::build(&self.config, self.data.instance(), bundle, gateways, &hosts, &local, support);
+        let publication = publication::build(
+            &self.config,
+            self.data.instance(),
+            bundle,
+            gateways,
+            &hosts,
+            &local,
+            support,
+        );
         let (publication, publication_seen) = watch::channel(Arc::new(publication));
         let (applied, applied_seen) = watch::channel(Revision(0));
         let had_view = self.view.borrow().revision != Revision(0);
@@ -192,9 +224,16 @@ impl Agent {
         let (confirmed_trust, trusted) = watch::channel(Revision(0));
         let (delaying, delaying_rotation) = watch::channel(Default::default());
         let (gateways, proxies) = (self.status.gateways.clone(), self.status.xds.clone());
-        let watcher =
-            trust_rollout::RolloutWatcher { gateways, proxies, confirmed: confirmed_trust, delaying };
-        tasks.spawn("trust rollout", watcher.run(trust_rollout.target(), drain.clone()));
+        let watcher = trust_rollout::RolloutWatcher {
+            gateways,
+            proxies,
+            confirmed: confirmed_trust,
+            delaying,
+        };
+        tasks.spawn(
+            "trust rollout",
+            watcher.run(trust_rollout.target(), drain.clone()),
+        );
         let trust = self.ca_manager.trust();
         let replicas = self.replicas.zip(updates.as_ref());
         let replicas = replicas.map(|(tasks, updates)| {
@@ -208,15 +247,31 @@ impl Agent {
             confirmed: watch::Sender::default(),
         };
         let confirmed_trust_seen = confirmation.confirmed.subscribe();
-        self.leadership.spawn_writer(process, "trust confirmation", move |_| confirmation.clone().run());
+        self.leadership
+            .spawn_writer(process, "trust confirmation", move |_| {
+                confirmation.clone().run()
+            });
         for workload in self.config.workloads.iter().cloned() {
             let issuer = Arc::clone(&self.issuer) as _;
-            tasks
-                .spawn("workload certificate", workload.maintain_files(issuer, trust.clone(), drain.clone()));
+            tasks.spawn(
+                "workload certificate",
+                workload.maintain_files(issuer, trust.clone(), drain.clone()),
+            );
         }
-        let (role, may_publish) = (self.leadership.role.subscribe(), self.leadership.may_publish.clone());
-        let replication = CaReplication { role, mirror: self.shared_identity, may_publish };
-        tasks.spawn("CA manager", self.ca_manager.run(self.view.subscribe(), replication, drain.clone()));
+        let (role, may_publish) = (
+            self.leadership.role.subscribe(),
+            self.leadership.may_publish.clone(),
+        );
+        let replication = CaReplication {
+            role,
+            mirror: self.shared_identity,
+            may_publish,
+        };
+        tasks.spawn(
+            "CA manager",
+            self.ca_manager
+                .run(self.view.subscribe(), replication, drain.clone()),
+        );
 
         let planner = Planner {
             config: Arc::clone(&self.config),
@@ -235,9 +290,10 @@ impl Agent {
             lists_endpoints,
             keeps_connections,
             knows_paths,
-            has_earlier_replica: replicas
-                .as_ref()
-                .map_or_else(|| watch::channel(false).1, |it| it.has_earlier_release.clone()),
+            has_earlier_replica: replicas.as_ref().map_or_else(
+                || watch::channel(false).1,
+                |it| it.has_earlier_release.clone(),
+            ),
             leadership: self.leadership.clone(),
             publication,
             local: self.local,
@@ -253,8 +309,14 @@ impl Agent {
         drop(self.gates.source);
 
         let (reports, measurements) = mpsc::channel(1);
-        let measuring =
-            Measuring { status: self.status.clone(), delaying_rotation, probes, traffic, replicas, reports };
+        let measuring = Measuring {
+            status: self.status.clone(),
+            delaying_rotation,
+            probes,
+            traffic,
+            replicas,
+            reports,
+        };
         tasks.spawn("measurements", measuring.run(drain.clone()));
 
         let federation = FederationTask {
@@ -274,7 +336,10 @@ impl Agent {
             leadership: self.leadership,
             updates,
         };
-        let applied = AppliedRevisions { view: applied_seen, trust: confirmed_trust_seen };
+        let applied = AppliedRevisions {
+            view: applied_seen,
+            trust: confirmed_trust_seen,
+        };
         federation.start(publication_seen, applied, process).await?;
         Ok(())
     }
@@ -289,7 +354,12 @@ fn cluster_facts(config: &Config) -> ClusterFacts {
     }
 }
 
-async fn loaded(mut states: watch::Receiver<Arc<SourceState>>) -> Result<Arc<SourceState>, Failure> {
-    let state = states.wait_for(|state| state.loaded).await.or_exit(Exit::Internal)?;
+async fn loaded(
+    mut states: watch::Receiver<Arc<SourceState>>,
+) -> Result<Arc<SourceState>, Failure> {
+    let state = states
+        .wait_for(|state| state.loaded)
+        .await
+        .or_exit(Exit::Internal)?;
     Ok(Arc::clone(&state))
 }

@@ -47,14 +47,24 @@ impl AnalysisTask {
                 // On a thread of its own, so that no update of endpoints waits.
                 let checking = tokio::task::spawn_blocking(move || {
                     let inventory = Inventory::new(&translation);
-                    let inventory = if self.knows_pods { inventory } else { inventory.without_pods() };
+                    let inventory = if self.knows_pods {
+                        inventory
+                    } else {
+                        inventory.without_pods()
+                    };
                     let findings = checks.update(&source.objects, inventory);
                     (checks, findings)
                 });
-                let Ok((again, findings)) = checking.await else { return };
+                let Ok((again, findings)) = checking.await else {
+                    return;
+                };
                 checks = again;
                 in_resources = findings.unwrap_or(in_resources);
-                let findings = in_resources.iter().cloned().chain(in_gateways).map(Problem::from);
+                let findings = in_resources
+                    .iter()
+                    .cloned()
+                    .chain(in_gateways)
+                    .map(Problem::from);
                 let all: Vec<Problem> = findings.chain(of_envoys).collect();
                 if reported.as_ref() != Some(&all) {
                     self.report(all.clone());
@@ -81,8 +91,12 @@ impl AnalysisTask {
         let last = self.problems.send_replace(Arc::new(problems.clone()));
         for problem in Problem::added(&problems, &last) {
             match problem.severity {
-                Severity::Error => tracing::error!(%problem, "requests fail because of a mesh resource"),
-                Severity::Warning => tracing::warn!(%problem, "validation error in a mesh resource"),
+                Severity::Error => {
+                    tracing::error!(%problem, "requests fail because of a mesh resource")
+                }
+                Severity::Warning => {
+                    tracing::warn!(%problem, "validation error in a mesh resource")
+                }
             }
         }
     }
@@ -93,15 +107,26 @@ fn rejection_problems(rejected: &ByResource, objects: &LocalObjects) -> Vec<Prob
     let mut problems = Vec::new();
     // Istio and the Gateway API both have the kind `Gateway`.
     for table in TABLE_KINDS {
-        let (kind, keys) = (&table.kind.resource, LazyCell::new(|| (table.keys)(objects)));
+        let (kind, keys) = (
+            &table.kind.resource,
+            LazyCell::new(|| (table.keys)(objects)),
+        );
         for (resource, message) in rejected {
-            let Some((_, key)) = resource.split_once(' ').filter(|(name, _)| *name == kind.kind) else {
+            let Some((_, key)) = resource
+                .split_once(' ')
+                .filter(|(name, _)| *name == kind.kind)
+            else {
                 continue;
             };
             let key = ObjectKey::from(key.to_owned());
             if keys.contains(&key) {
                 let subject = Subject::Object(kind, key);
-                problems.push(Problem::of_object(Severity::Error, Reason::RejectedByProxy, subject, message));
+                problems.push(Problem::of_object(
+                    Severity::Error,
+                    Reason::RejectedByProxy,
+                    subject,
+                    message,
+                ));
             }
         }
     }
@@ -129,11 +154,17 @@ mod tests {
         let document = Document::from_value(&object).unwrap();
         let service = Arc::new(VirtualService::decode(&document).unwrap());
         let virtual_services = [(document.key().clone(), service)].into();
-        let objects = LocalObjects { virtual_services, ..LocalObjects::default() };
+        let objects = LocalObjects {
+            virtual_services,
+            ..LocalObjects::default()
+        };
         let translation = translate(&objects, Default::default(), clusterset());
         let (_translations, translations) = watch::channel(Some(translation.into()));
-        let (source, source_seen) =
-            watch::channel(Arc::new(SourceState { objects, loaded: true, ..SourceState::default() }));
+        let (source, source_seen) = watch::channel(Arc::new(SourceState {
+            objects,
+            loaded: true,
+            ..SourceState::default()
+        }));
         let (problems, mut problems_seen) = watch::channel(Arc::default());
         let metrics = Metrics::register(&mut Registry::default());
         let settings = MeshSettings::default();
@@ -152,22 +183,38 @@ mod tests {
             }
             .run(watcher),
         );
-        let found = problems_seen.wait_for(|found| !found.is_empty()).await.unwrap().clone();
+        let found = problems_seen
+            .wait_for(|found| !found.is_empty())
+            .await
+            .unwrap()
+            .clone();
         let found: Vec<String> = found.iter().map(ToString::to_string).collect();
-        let expected =
-            "VirtualService shop/web: spec.http[0].route[0].destination.host: there is no known Service";
-        assert!(found.len() == 1 && found.iter().all(|problem| problem.starts_with(expected)), "{found:?}");
+        let expected = "VirtualService shop/web: spec.http[0].route[0].destination.host: there is no known Service";
+        assert!(
+            found.len() == 1 && found.iter().all(|problem| problem.starts_with(expected)),
+            "{found:?}"
+        );
         envoy.set(
             ["shop/web", "shop/deleted"]
                 .map(|key| (format!("VirtualService {key}"), "is left out".to_owned())),
         );
-        let found = problems_seen.wait_for(|found| found.len() > 1).await.unwrap().clone();
+        let found = problems_seen
+            .wait_for(|found| found.len() > 1)
+            .await
+            .unwrap()
+            .clone();
         assert_eq!(
             Vec::from_iter(found.iter().skip(1).map(ToString::to_string)),
             ["VirtualService shop/web: is left out"]
         );
-        source.send_replace(Arc::new(SourceState { loaded: true, ..SourceState::default() }));
-        problems_seen.wait_for(|found| found.is_empty()).await.unwrap();
+        source.send_replace(Arc::new(SourceState {
+            loaded: true,
+            ..SourceState::default()
+        }));
+        problems_seen
+            .wait_for(|found| found.is_empty())
+            .await
+            .unwrap();
         drop(trigger);
         task.await.unwrap();
     }

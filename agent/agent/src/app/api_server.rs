@@ -17,7 +17,9 @@ use futures::future::BoxFuture;
 
 use crate::config::KubernetesConfig;
 use crate::storage::DataDir;
-use crate::storage::identity_files::{IdentityFileStore, IdentityFiles, IdentityStoreError, StoredIdentity};
+use crate::storage::identity_files::{
+    IdentityFileStore, IdentityFiles, IdentityStoreError, StoredIdentity,
+};
 
 /// Timeout for loading the identity files at start.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,13 +37,20 @@ pub(super) struct ApiServer {
 impl ApiServer {
     /// Creates the client without sending a request.
     pub(super) async fn connect(config: &KubernetesConfig) -> Result<Self, Failure> {
-        let options =
-            ClientOptions { kubeconfig: config.kubeconfig.clone(), context: config.context.clone() };
+        let options = ClientOptions {
+            kubeconfig: config.kubeconfig.clone(),
+            context: config.context.clone(),
+        };
         let client = connect(&options).await.or_exit(Exit::Usage)?;
         let namespace = config.namespace.to_string();
         let store = SecretStore::new(client.clone(), namespace.clone(), IDENTITY_SECRET);
         let identity_store = Arc::new(SecretIdentityStore(store));
-        Ok(Self { client, namespace, identity_store, write_errors: WriteErrors::default() })
+        Ok(Self {
+            client,
+            namespace,
+            identity_store,
+            write_errors: WriteErrors::default(),
+        })
     }
 
     pub(super) fn client(&self) -> Client {
@@ -68,7 +77,8 @@ impl ApiServer {
     pub(super) async fn load_identity(&self, data_dir: &Path) -> StoredIdentity {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
         loop {
-            let problem = match tokio::time::timeout(LOAD_TIMEOUT, self.identity_store.load()).await {
+            let problem = match tokio::time::timeout(LOAD_TIMEOUT, self.identity_store.load()).await
+            {
                 Ok(Ok(copy)) => return StoredIdentity::Known(copy.version.map(|_| copy.entries)),
                 Ok(Err(error @ IdentityStoreError::Denied(_))) => {
                     tracing::error!(error = %chain(&error), "starting without the identity files of the previous pod");
@@ -95,7 +105,9 @@ impl ApiServer {
 
 impl fmt::Debug for ApiServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ApiServer").field("namespace", &self.namespace).finish_non_exhaustive()
+        f.debug_struct("ApiServer")
+            .field("namespace", &self.namespace)
+            .finish_non_exhaustive()
     }
 }
 
@@ -119,7 +131,9 @@ impl IdentityFileStore for SecretIdentityStore {
 
 fn to_store_error(error: SecretError) -> IdentityStoreError {
     match &error {
-        SecretError::Refused { status: 401 | 403, .. } => IdentityStoreError::Denied(Box::new(error)),
+        SecretError::Refused {
+            status: 401 | 403, ..
+        } => IdentityStoreError::Denied(Box::new(error)),
         SecretError::Refused { status: 409, .. } => IdentityStoreError::Conflict,
         _ => IdentityStoreError::Failed(Box::new(error)),
     }

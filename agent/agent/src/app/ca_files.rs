@@ -51,20 +51,29 @@ impl CaFiles {
             .is_some()
             .then(|| Changes::of_name(self.api.client(), "/api/v1/configmaps", &self.config_map));
         let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(60));
-        let errors = self.api.write_errors.reporter("ConfigMaps with the CA certificates");
+        let errors = self
+            .api
+            .write_errors
+            .reporter("ConfigMaps with the CA certificates");
         // The CAs in all ConfigMaps, and since when.
         let mut written: Option<(Vec<CaCertificate>, Instant)> = None;
         loop {
             let bundle = self.trust.borrow_and_update().bundle.clone();
             let of_proxies = namespaces.borrow_and_update().clone();
             let mut wake_at = Instant::now() + CHECK_INTERVAL;
-            let result = self.publish(&of_proxies, &files(bundle_to_pem(&bundle), settings.as_ref())).await;
+            let result = self
+                .publish(
+                    &of_proxies,
+                    &files(bundle_to_pem(&bundle), settings.as_ref()),
+                )
+                .await;
             errors.set(result.as_ref().err().map(|error| chain(error)));
             match result {
                 Ok(()) => {
                     backoff.reset();
                     written.take_if(|(cas, _)| *cas != bundle.authorities);
-                    let (cas, since) = written.get_or_insert_with(|| (bundle.authorities, Instant::now()));
+                    let (cas, since) =
+                        written.get_or_insert_with(|| (bundle.authorities, Instant::now()));
                     // Gateways also get the CAs with their configuration.
                     if of_proxies.is_empty() || since.elapsed() >= KUBELET_SYNC {
                         send_if_changed(&self.distributed, cas.clone());
@@ -98,15 +107,24 @@ impl CaFiles {
         of_proxies: &BTreeSet<Namespace>,
         files: &BTreeMap<&str, String>,
     ) -> Result<(), ConfigMapError> {
-        let namespaces: BTreeSet<&str> =
-            of_proxies.iter().map(Namespace::as_str).chain([self.api.namespace()]).collect();
+        let namespaces: BTreeSet<&str> = of_proxies
+            .iter()
+            .map(Namespace::as_str)
+            .chain([self.api.namespace()])
+            .collect();
         let client = self.api.client();
         let writes: Vec<_> = namespaces
             .iter()
             .map(|namespace| config_map::publish(&client, namespace, &self.config_map, files))
             .collect();
-        let results: Vec<_> = stream::iter(writes).buffer_unordered(MAX_IN_FLIGHT).collect().await;
-        let written = results.iter().filter(|result| matches!(result, Ok(true))).count();
+        let results: Vec<_> = stream::iter(writes)
+            .buffer_unordered(MAX_IN_FLIGHT)
+            .collect()
+            .await;
+        let written = results
+            .iter()
+            .filter(|result| matches!(result, Ok(true)))
+            .count();
         if written > 0 {
             tracing::info!(
                 config_map = self.config_map,
@@ -120,6 +138,10 @@ impl CaFiles {
 
 /// What gateways, proxies and `isthmus inject` need.
 fn files(pem: String, settings: Option<&Settings>) -> BTreeMap<&'static str, String> {
-    let settings = settings.and_then(|settings| Some((SETTINGS_FILE, serde_json::to_string(settings).ok()?)));
-    std::iter::once(("ca.pem", pem)).chain(bootstrap::secret_files()).chain(settings).collect()
+    let settings =
+        settings.and_then(|settings| Some((SETTINGS_FILE, serde_json::to_string(settings).ok()?)));
+    std::iter::once(("ca.pem", pem))
+        .chain(bootstrap::secret_files())
+        .chain(settings)
+        .collect()
 }

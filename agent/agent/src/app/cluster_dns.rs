@@ -65,8 +65,10 @@ impl Outage {
     fn extend(&mut self, now: Instant, error: Option<&str>, service: &ServiceId) -> Option<String> {
         let since = *self.since.get_or_insert(now);
         self.error_since = error.map(|_| self.error_since.unwrap_or(now));
-        self.is_reported |=
-            now - since >= LOAD_GRACE || self.error_since.is_some_and(|since| now - since >= ERROR_GRACE);
+        self.is_reported |= now - since >= LOAD_GRACE
+            || self
+                .error_since
+                .is_some_and(|since| now - since >= ERROR_GRACE);
         self.is_reported.then(|| match error {
             Some(error) => error.to_owned(),
             None => format!(
@@ -83,7 +85,11 @@ impl ClusterDns {
     pub(super) async fn run(mut self, readiness: Readiness, drain: DrainWatcher) {
         let (mut outage, mut last_error) = (Outage::default(), None);
         loop {
-            let error = self.configure().await.err().map(|error| chain(&error).to_string());
+            let error = self
+                .configure()
+                .await
+                .err()
+                .map(|error| chain(&error).to_string());
             if error != last_error
                 && let Some(error) = &error
             {
@@ -106,7 +112,9 @@ impl ClusterDns {
     }
 
     async fn configure(&self) -> Result<(), CoreDnsError> {
-        let Some(restart) = self.manage else { return Ok(()) };
+        let Some(restart) = self.manage else {
+            return Ok(());
+        };
         if !*self.writes.borrow() {
             return Ok(());
         }
@@ -116,14 +124,18 @@ impl ClusterDns {
     }
 
     async fn is_forwarded(&self) -> bool {
-        let Ok(text) = tokio::fs::read_to_string(RESOLV_CONF).await else { return false };
+        let Ok(text) = tokio::fs::read_to_string(RESOLV_CONF).await else {
+            return false;
+        };
         probe::is_zone_forwarded(&probe::name_servers(&text)).await
     }
 
     fn report(&self, found: Option<String>) {
         if send_if_changed(&self.problem, found.clone()) {
             match found {
-                Some(problem) => tracing::warn!(problem, "names under clusterset.local do not resolve"),
+                Some(problem) => {
+                    tracing::warn!(problem, "names under clusterset.local do not resolve")
+                }
                 None => tracing::info!("names under clusterset.local resolve"),
             }
         }
@@ -138,20 +150,28 @@ mod tests {
     fn problems<const N: usize>(queries: [(u64, Option<&str>); N]) -> [Option<String>; N] {
         let (start, mut outage) = (Instant::now(), Outage::default());
         let service = "isthmus-system/isthmus-dns".parse().unwrap();
-        queries.map(|(second, error)| outage.extend(start + Duration::from_secs(second), error, &service))
+        queries.map(|(second, error)| {
+            outage.extend(start + Duration::from_secs(second), error, &service)
+        })
     }
 
     #[test]
     fn agent_waits_for_a_reload_despite_single_errors() {
-        let [early @ .., last] =
-            problems([(0, Some("timeout")), (15, None), (30, Some("timeout")), (179, None), (180, None)]);
+        let [early @ .., last] = problems([
+            (0, Some("timeout")),
+            (15, None),
+            (30, Some("timeout")),
+            (179, None),
+            (180, None),
+        ]);
         assert!(early.iter().all(Option::is_none), "{early:?}");
         assert!(last.unwrap().contains("isthmus-agent coredns print"));
     }
 
     #[test]
     fn lasting_error_is_reported_early_and_until_names_resolve() {
-        let [first, second, third] = problems([(0, Some("denied")), (30, Some("denied")), (45, None)]);
+        let [first, second, third] =
+            problems([(0, Some("denied")), (30, Some("denied")), (45, None)]);
         assert_eq!((first, second.as_deref()), (None, Some("denied")));
         assert!(third.is_some());
     }

@@ -28,18 +28,29 @@ pub(super) enum Capability {
 impl Capability {
     /// Whether it can be published before the gateways have connected: unless an agent of this cluster has published without it.
     pub(super) fn is_assumed_at_start(self, view: &FederationView, cluster: &ClusterId) -> bool {
-        let own = view.exports.values().filter_map(|exporters| exporters.get(cluster));
-        let mut own =
-            own.filter(|export| export.endpoints.is_empty() && export.visible_to_other_clusters()).peekable();
+        let own = view
+            .exports
+            .values()
+            .filter_map(|exporters| exporters.get(cluster));
+        let mut own = own
+            .filter(|export| export.endpoints.is_empty() && export.visible_to_other_clusters())
+            .peekable();
         let has_no_exports = own.peek().is_none();
         let mut lists = own.filter_map(|export| export.endpoint_list.as_ref());
         match self {
             Self::SelectsEndpoints => has_no_exports || lists.next().is_some(),
             Self::KeepsConnections => {
                 has_no_exports
-                    || lists.any(|list| list.endpoints().values().any(|it| it.class.keeps_connections()))
+                    || lists.any(|list| {
+                        list.endpoints()
+                            .values()
+                            .any(|it| it.class.keeps_connections())
+                    })
             }
-            Self::KnowsPaths => view.clusters.get(cluster).is_none_or(|own| own.connectivity.is_some()),
+            Self::KnowsPaths => view
+                .clusters
+                .get(cluster)
+                .is_none_or(|own| own.connectivity.is_some()),
         }
     }
 
@@ -59,11 +70,15 @@ impl Capability {
         drain: DrainWatcher,
     ) {
         let is_missing = |all: &BTreeMap<String, GatewayStatus>| {
-            all.values().any(|it| it.open_watches > 0 && !self.is_supported_by(it))
+            all.values()
+                .any(|it| it.open_watches > 0 && !self.is_supported_by(it))
         };
         let follow = async {
             loop {
-                if timeout(RECONNECT_TIME, gateways.wait_for(is_missing)).await.is_err() {
+                if timeout(RECONNECT_TIME, gateways.wait_for(is_missing))
+                    .await
+                    .is_err()
+                {
                     allowed.send_if_modified(|allowed| !std::mem::replace(allowed, true));
                     gateways.wait_for(is_missing).await;
                 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use agent_kubernetes::lease::Role;
 use federation_client::last_known_good::Store;
 use federation_client::{
-    AgentClient, AgentConfig, AgentHandle, AppliedRevisions, Publication, RenewedIdentity, RequestCounts,
-    Timing,
+    AgentClient, AgentConfig, AgentHandle, AppliedRevisions, Publication, RenewedIdentity,
+    RequestCounts, Timing,
 };
 use federation_kit::backoff::Backoff;
 use federation_kit::build_info;
@@ -90,24 +90,49 @@ impl FederationTask {
             failover_inputs: self.failover_inputs,
             timing: Timing::default(),
         };
-        let (client, handle) = AgentClient::new(config, publication, applied).or_exit(Exit::Internal)?;
-        let client = client.with_measurements(self.measurements).with_counts(self.request_counts);
+        let (client, handle) =
+            AgentClient::new(config, publication, applied).or_exit(Exit::Internal)?;
+        let client = client
+            .with_measurements(self.measurements)
+            .with_counts(self.request_counts);
         let client = client.with_leadership(self.leadership.publishes.subscribe());
         let (tasks, drain) = (&process.tasks, &process.drain);
-        let (states, confirmed) =
-            self.updates.map(|updates| (updates.publish_states, updates.view_confirmed)).unzip();
-        tasks.spawn("views", forward_views(handle.clone(), self.view, confirmed, drain.clone()));
-        let (data, config, identity) = (Arc::clone(&self.data), Arc::clone(&self.config), self.identity);
-        let restored =
-            follow_restores(Arc::clone(&data), Arc::clone(&config), identity.clone(), bundles, drain.clone());
+        let (states, confirmed) = self
+            .updates
+            .map(|updates| (updates.publish_states, updates.view_confirmed))
+            .unzip();
+        tasks.spawn(
+            "views",
+            forward_views(handle.clone(), self.view, confirmed, drain.clone()),
+        );
+        let (data, config, identity) = (
+            Arc::clone(&self.data),
+            Arc::clone(&self.config),
+            self.identity,
+        );
+        let restored = follow_restores(
+            Arc::clone(&data),
+            Arc::clone(&config),
+            identity.clone(),
+            bundles,
+            drain.clone(),
+        );
         tasks.spawn("membership of the leader", restored);
         tasks.spawn(
             "displaced leader",
-            self.leadership.clone().resign_when_displaced(handle.publish.clone(), drain.clone()),
+            self.leadership
+                .clone()
+                .resign_when_displaced(handle.publish.clone(), drain.clone()),
         );
-        self.leadership.spawn_writer(process, "join tokens", move |drain| {
-            joining::follow_new_tokens(Arc::clone(&data), Arc::clone(&config), identity.clone(), drain)
-        });
+        self.leadership
+            .spawn_writer(process, "join tokens", move |drain| {
+                joining::follow_new_tokens(
+                    Arc::clone(&data),
+                    Arc::clone(&config),
+                    identity.clone(),
+                    drain,
+                )
+            });
         let save = save_renewals(handle.renewed.clone(), self.data, drain.clone());
         tasks.spawn("renewed certificates", save);
         if let Some(states) = states {
@@ -119,8 +144,14 @@ impl FederationTask {
             );
             tasks.spawn("publish states", forward);
         }
-        tasks.spawn("rooms", self.loads.follow_rooms(handle.rooms.clone(), drain.clone()));
-        tasks.spawn("connection metrics", update_metrics(handle.clone(), self.metrics, drain.clone()));
+        tasks.spawn(
+            "rooms",
+            self.loads.follow_rooms(handle.rooms.clone(), drain.clone()),
+        );
+        tasks.spawn(
+            "connection metrics",
+            update_metrics(handle.clone(), self.metrics, drain.clone()),
+        );
         tasks.spawn_fallible("federation client", client.run(drain.clone()));
         // Cannot fail: there is only one client.
         let _ = self.client.set(handle);
@@ -129,7 +160,10 @@ impl FederationTask {
 
     /// The leader joins. Other replicas wait for its membership.
     async fn ensure_member(&self) -> Result<Membership, Failure> {
-        let (mut role, mut restores) = (self.leadership.role.subscribe(), self.data.identity_restores());
+        let (mut role, mut restores) = (
+            self.leadership.role.subscribe(),
+            self.data.identity_restores(),
+        );
         loop {
             if role.borrow_and_update().writes() {
                 if let Some(joined) = run_while(&mut role, Role::writes, self.join()).await {
@@ -194,7 +228,8 @@ async fn forward_views(
             changed
         });
         if let Some(confirmed) = &confirmed {
-            confirmed.send_if_modified(|last| !std::mem::replace(last, is_confirmed) && is_confirmed);
+            confirmed
+                .send_if_modified(|last| !std::mem::replace(last, is_confirmed) && is_confirmed);
         }
     }
 }
@@ -217,7 +252,9 @@ async fn follow_restores(
                 let _ = config.servers.set(membership.servers);
             }
             Ok(None) => {}
-            Err(error) => tracing::error!(error = %chain(&error), "cannot use the membership of the leader"),
+            Err(error) => {
+                tracing::error!(error = %chain(&error), "cannot use the membership of the leader")
+            }
         }
         tokio::select! {
             Ok(()) = restores.changed() => {}
@@ -238,12 +275,17 @@ async fn save_renewals(
             changed = renewed.changed() => if changed.is_err() { return },
             () = drain.wait() => return,
         }
-        let Some(identity) = renewed.borrow_and_update().clone() else { continue };
+        let Some(identity) = renewed.borrow_and_update().clone() else {
+            continue;
+        };
         let data = Arc::clone(&data);
-        let saved = tokio::task::spawn_blocking(move || Membership::from(&*identity).save(&data)).await;
+        let saved =
+            tokio::task::spawn_blocking(move || Membership::from(&*identity).save(&data)).await;
         match saved {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(error = %chain(&error), "renewed certificate not saved"),
+            Ok(Err(error)) => {
+                tracing::error!(error = %chain(&error), "renewed certificate not saved")
+            }
             Err(error) => tracing::error!(%error, "renewed certificate not saved"),
         }
     }

@@ -52,14 +52,28 @@ impl GatewayHosts {
         });
         let (wanted, wanted_seen) = watch::channel(BTreeMap::new());
         let (answers, answers_seen) = watch::channel(Arc::new(saved.unwrap_or_default()));
-        let resolver = HostResolver { wanted: wanted_seen, answers, permits: BTreeMap::new(), file };
-        (Self { wanted, answers: answers_seen }, resolver)
+        let resolver = HostResolver {
+            wanted: wanted_seen,
+            answers,
+            permits: BTreeMap::new(),
+            file,
+        };
+        (
+            Self {
+                wanted,
+                answers: answers_seen,
+            },
+            resolver,
+        )
     }
 
     /// Resolves the local names and the names in `view` from now on, and no others.
     pub(super) fn follow(&self, local: &[NamedGateway], view: &FederationView) {
         let published = view.clusters.values().flat_map(|cluster| {
-            cluster.named_gateways.iter().map(|named| (named.host.clone(), Some(cluster.id.clone())))
+            cluster
+                .named_gateways
+                .iter()
+                .map(|named| (named.host.clone(), Some(cluster.id.clone())))
         });
         let local = local.iter().map(|named| (named.host.clone(), None));
         send_if_changed(&self.wanted, published.chain(local).collect());
@@ -87,14 +101,27 @@ pub(super) fn resolve_view(
     failover: &FailoverContext,
 ) -> Arc<FederationView> {
     let mut resolved = Arc::clone(view);
-    for cluster in view.clusters.values().filter(|cluster| !cluster.named_gateways.is_empty()) {
+    for cluster in view
+        .clusters
+        .values()
+        .filter(|cluster| !cluster.named_gateways.is_empty())
+    {
         // `unreachable` has only gateways of reachable clusters.
-        let is_down = failover.inputs.links.get(&cluster.id).is_some_and(|link| !link.is_reachable());
+        let is_down = failover
+            .inputs
+            .links
+            .get(&cluster.id)
+            .is_some_and(|link| !link.is_reachable());
         let dialed = cluster.resolve_gateways(answers, |address| {
-            is_down || failover.unreachable.contains(&(cluster.id.clone(), address))
+            is_down
+                || failover
+                    .unreachable
+                    .contains(&(cluster.id.clone(), address))
         });
         if dialed != *cluster {
-            Arc::make_mut(&mut resolved).clusters.insert(cluster.id.clone(), dialed);
+            Arc::make_mut(&mut resolved)
+                .clusters
+                .insert(cluster.id.clone(), dialed);
         }
     }
     resolved
@@ -138,10 +165,20 @@ impl HostResolver {
             streams.remove(withdrawn);
         }
         // Streams and running lookups hold the other references.
-        self.permits.retain(|_, permits| Arc::strong_count(permits) > 1);
-        for (host, owner) in wanted.into_iter().filter(|(host, _)| !running.contains(host)) {
-            let permits = self.permits.entry(owner).or_insert_with(|| Arc::new(Semaphore::new(MAX_LOOKUPS)));
-            streams.insert(host.clone(), lookup::repeat(host, Arc::clone(lookup), Arc::clone(permits)));
+        self.permits
+            .retain(|_, permits| Arc::strong_count(permits) > 1);
+        for (host, owner) in wanted
+            .into_iter()
+            .filter(|(host, _)| !running.contains(host))
+        {
+            let permits = self
+                .permits
+                .entry(owner)
+                .or_insert_with(|| Arc::new(Semaphore::new(MAX_LOOKUPS)));
+            streams.insert(
+                host.clone(),
+                lookup::repeat(host, Arc::clone(lookup), Arc::clone(permits)),
+            );
         }
     }
 }

@@ -50,12 +50,21 @@ impl GlobalHosts {
         translations: Option<Translations>,
         registry: &mut Registry,
     ) -> Result<Self, Failure> {
-        let Some(options) = &config.global_dns else { return Ok(Self { translations, dns: None }) };
+        let Some(options) = &config.global_dns else {
+            return Ok(Self {
+                translations,
+                dns: None,
+            });
+        };
         let table = HostTable::default();
-        let server =
-            AuthoritativeServer::bind(options, table.clone(), registry).await.or_exit(Exit::Unavailable)?;
+        let server = AuthoritativeServer::bind(options, table.clone(), registry)
+            .await
+            .or_exit(Exit::Unavailable)?;
         tracing::info!(zone = %options.zone, addresses = ?server.local_addrs(), "listening for global DNS");
-        Ok(Self { translations, dns: Some((server, table)) })
+        Ok(Self {
+            translations,
+            dns: Some((server, table)),
+        })
     }
 
     /// Returns the hosts for the registration. Until the first translation, they are those of the last run.
@@ -69,18 +78,30 @@ impl GlobalHosts {
             view: status.view.clone(),
             inputs: status.failover_inputs.clone(),
         };
-        let first =
-            if self.translations.is_some() { federation.registered_hosts() } else { IngressHosts::new() };
+        let first = if self.translations.is_some() {
+            federation.registered_hosts()
+        } else {
+            IngressHosts::new()
+        };
         let (local, local_seen) = watch::channel(Arc::new(first));
         let (published, published_seen) = watch::channel(Arc::clone(&local_seen.borrow()));
         if let Some(translations) = self.translations {
-            tasks.spawn("global hosts", follow(translations, federation.clone(), local, drain.clone()));
-            tasks
-                .spawn("published global hosts", throttle::run(local_seen.clone(), published, drain.clone()));
+            tasks.spawn(
+                "global hosts",
+                follow(translations, federation.clone(), local, drain.clone()),
+            );
+            tasks.spawn(
+                "published global hosts",
+                throttle::run(local_seen.clone(), published, drain.clone()),
+            );
         }
         if let Some((server, table)) = self.dns {
-            let answers =
-                AnswerTask { federation, local: local_seen, client: Arc::clone(&status.client), table };
+            let answers = AnswerTask {
+                federation,
+                local: local_seen,
+                client: Arc::clone(&status.client),
+                table,
+            };
             tasks.spawn("global DNS answers", answers.run(drain.clone()));
             tasks.spawn_fallible("global DNS", server.run(drain.signaled()));
         }
@@ -126,16 +147,25 @@ async fn follow(
         let hosts = match translation {
             Some(translation) => {
                 prober.follow(&health::probe_addresses(&translation));
-                let (probes, registered) = (prober.results(), view.clusters.get(&federation.cluster));
+                let (probes, registered) =
+                    (prober.results(), view.clusters.get(&federation.cluster));
                 health::ingress_hosts(
                     &translation,
-                    Observations { probes, links: &inputs.links, registered, previous: &previous },
+                    Observations {
+                        probes,
+                        links: &inputs.links,
+                        registered,
+                        previous: &previous,
+                    },
                 )
             }
             None => federation.registered_hosts(),
         };
         for (host, next) in &hosts {
-            if previous.get(host).is_none_or(|last| last.is_ready != next.is_ready) {
+            if previous
+                .get(host)
+                .is_none_or(|last| last.is_ready != next.is_ready)
+            {
                 tracing::info!(%host, is_ready = next.is_ready, "the readiness of a global host has changed");
             }
         }

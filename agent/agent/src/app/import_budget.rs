@@ -16,7 +16,11 @@ pub(super) struct ImportBudget {
 
 impl ImportBudget {
     /// The same view gives the same pointer.
-    pub(super) fn admit(&mut self, view: &Arc<FederationView>, own: &ClusterId) -> Arc<FederationView> {
+    pub(super) fn admit(
+        &mut self,
+        view: &Arc<FederationView>,
+        own: &ClusterId,
+    ) -> Arc<FederationView> {
         if !Arc::ptr_eq(view, &self.received) {
             let left_out = over_budget(view, own);
             if let Some((cluster, service)) = left_out.difference(&self.left_out).next() {
@@ -27,9 +31,14 @@ impl ImportBudget {
             }
             let mut admitted = Arc::clone(view);
             for (cluster, service) in &left_out {
-                Arc::make_mut(&mut admitted).remove(&ItemKey::Export(service.clone(), cluster.clone()));
+                Arc::make_mut(&mut admitted)
+                    .remove(&ItemKey::Export(service.clone(), cluster.clone()));
             }
-            *self = Self { received: Arc::clone(view), admitted, left_out };
+            *self = Self {
+                received: Arc::clone(view),
+                admitted,
+                left_out,
+            };
         }
         Arc::clone(&self.admitted)
     }

@@ -48,10 +48,19 @@ impl IngressTask {
         let IngressInputs { contents, envoys } = self.inputs.clone();
         tasks.spawn(
             "ingress certificates",
-            references::run(client.clone(), references.subscribe(), contents, drain.clone()),
+            references::run(
+                client.clone(),
+                references.subscribe(),
+                contents,
+                drain.clone(),
+            ),
         );
         if let Some(exposure) = self.exposure.clone() {
-            let (desired, source, errors) = (pods.subscribe(), self.source.clone(), api.write_errors.clone());
+            let (desired, source, errors) = (
+                pods.subscribe(),
+                self.source.clone(),
+                api.write_errors.clone(),
+            );
             leadership.spawn_writer(process, "ingress pods", move |drain| {
                 gateway_pods::run(
                     client.clone(),
@@ -64,7 +73,10 @@ impl IngressTask {
                 )
             });
         }
-        tasks.spawn("ingress gateways", self.follow(references, pods, drain.clone()));
+        tasks.spawn(
+            "ingress gateways",
+            self.follow(references, pods, drain.clone()),
+        );
     }
 
     async fn follow(
@@ -81,10 +93,17 @@ impl IngressTask {
                 (users, deployed) = (translation.mesh.proxy_users.clone(), None);
             }
             let planned = &translation.ingresses;
-            if deployed.replace(Arc::clone(planned)).is_none_or(|last| !Arc::ptr_eq(&last, planned)) {
+            if deployed
+                .replace(Arc::clone(planned))
+                .is_none_or(|last| !Arc::ptr_eq(&last, planned))
+            {
                 let objects = planned.gateways.iter().map(|(key, gateway)| {
                     let objects = gateway.pods.iter().flat_map(|pods| {
-                        let user = pods.namespace.parse().ok().and_then(|name: Namespace| users.get(&name));
+                        let user = pods
+                            .namespace
+                            .parse()
+                            .ok()
+                            .and_then(|name: Namespace| users.get(&name));
                         pods.objects(&self.settings.with_user(user.copied()))
                     });
                     let objects = objects.collect();

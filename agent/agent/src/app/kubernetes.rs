@@ -95,19 +95,37 @@ pub(super) struct Parts<'a> {
 
 impl KubernetesTasks {
     pub(super) fn new(parts: Parts<'_>, registry: &mut Registry) -> Self {
-        let Parts { config, kubernetes, api, mirror, leadership, data, feeds, plan, view, .. } = parts;
+        let Parts {
+            config,
+            kubernetes,
+            api,
+            mirror,
+            leadership,
+            data,
+            feeds,
+            plan,
+            view,
+            ..
+        } = parts;
         mirror.register(registry);
         let loaded = egress_ports::load(data, kubernetes.egress_ports);
         let ports_known = loaded.is_some();
         let ports = loaded.unwrap_or_else(|| EgressPorts::new(kubernetes.egress_ports));
-        let (controller_input, controller_input_seen) = watch::channel(Arc::new(empty_input(config, plan)));
+        let (controller_input, controller_input_seen) =
+            watch::channel(Arc::new(empty_input(config, plan)));
         let (save_ports, saved_ports) = watch::channel(None);
         let (ports_problem, ports_problem_seen) = watch::channel(None);
         let (view_confirmed, view_confirmed_seen) = watch::channel(false);
-        let (publish_states, publish_states_seen) = watch::channel(last_published(view, &config.cluster));
-        let controller = kubernetes
-            .write
-            .then(|| Controller::new(api.client(), feeds.observed.clone(), controller_input_seen, registry));
+        let (publish_states, publish_states_seen) =
+            watch::channel(last_published(view, &config.cluster));
+        let controller = kubernetes.write.then(|| {
+            Controller::new(
+                api.client(),
+                feeds.observed.clone(),
+                controller_input_seen,
+                registry,
+            )
+        });
         let controller =
             controller.map(|controller| controller.with_leadership(leadership.writes.subscribe()));
         let (dns_problem, dns_problem_seen) = watch::channel(None);
@@ -152,7 +170,11 @@ impl KubernetesTasks {
             ),
             direct: Arc::default(),
             catalogs: CatalogBuilder::default(),
-            outputs: KubernetesOutputs { controller_input, save_ports, ports_problem },
+            outputs: KubernetesOutputs {
+                controller_input,
+                save_ports,
+                ports_problem,
+            },
             metrics: KubernetesMetrics::register(registry),
         };
         Self {
@@ -164,11 +186,18 @@ impl KubernetesTasks {
             pods_without_sidecar,
             capture_failures,
             controller,
-            gateway_api_status: if kubernetes.write { parts.translations } else { None },
+            gateway_api_status: if kubernetes.write {
+                parts.translations
+            } else {
+                None
+            },
             problems: kubernetes.write.then_some(parts.problems),
             planner,
             saved_ports,
-            updates: FederationUpdates { publish_states, view_confirmed },
+            updates: FederationUpdates {
+                publish_states,
+                view_confirmed,
+            },
             status,
             cluster_dns,
         }
@@ -207,17 +236,24 @@ impl KubernetesTasks {
             api: self.api.clone(),
             config_map: control.ca_config_map.clone(),
             trust,
-            sidecars: sidecars.as_ref().map(|sidecars| (sidecars.namespaces(), sidecars.settings())),
+            sidecars: sidecars
+                .as_ref()
+                .map(|sidecars| (sidecars.namespaces(), sidecars.settings())),
             distributed: watch::Sender::default(),
         };
         self.sidecars = sidecars;
-        self.tls = Some(TlsTasks { certificate, ca_files });
+        self.tls = Some(TlsTasks {
+            certificate,
+            ca_files,
+        });
         Ok(listener)
     }
 
     /// The CAs in the files of all pods, if pods connect to the agent.
     pub(super) fn distributed_cas(&self) -> Option<watch::Receiver<Vec<CaCertificate>>> {
-        self.tls.as_ref().map(|tls| tls.ca_files.distributed.subscribe())
+        self.tls
+            .as_ref()
+            .map(|tls| tls.ca_files.distributed.subscribe())
     }
 
     pub(super) fn status(&self) -> KubernetesStatus {
@@ -237,14 +273,27 @@ impl KubernetesTasks {
         leadership: &Leadership,
         process: &Process,
     ) -> Result<(KubernetesPlanner, FederationUpdates), Failure> {
-        let Self { api, data, mirror, sidecars, .. } = self;
+        let Self {
+            api,
+            data,
+            mirror,
+            sidecars,
+            ..
+        } = self;
         let (tasks, drain) = (&process.tasks, &process.drain);
-        if let Some((feeds, ProblemFeeds { routes, .. })) = self.gateway_api_status.zip(self.problems.clone())
+        if let Some((feeds, ProblemFeeds { routes, .. })) =
+            self.gateway_api_status.zip(self.problems.clone())
         {
             let (client, errors) = (api.client(), api.write_errors.clone());
             let task = move |drain| {
                 let errors = errors.reporter("status of Gateways and routes");
-                gateway_api_status::run(client.clone(), feeds.clone(), routes.clone(), errors, drain)
+                gateway_api_status::run(
+                    client.clone(),
+                    feeds.clone(),
+                    routes.clone(),
+                    errors,
+                    drain,
+                )
             };
             leadership.spawn_writer(process, "status of Gateways", task);
         }
@@ -256,11 +305,24 @@ impl KubernetesTasks {
             };
             leadership.spawn_writer(process, "validation errors", task);
         }
-        if let Some(TlsTasks { certificate, ca_files }) = self.tls {
-            tasks.spawn("agent certificate", certificate.run(ca_files.trust.clone(), drain.clone()));
+        if let Some(TlsTasks {
+            certificate,
+            ca_files,
+        }) = self.tls
+        {
+            tasks.spawn(
+                "agent certificate",
+                certificate.run(ca_files.trust.clone(), drain.clone()),
+            );
             leadership.spawn_writer(process, "CA for gateways", move |_| ca_files.clone().run());
             if let Some(sidecars) = sidecars {
-                sidecars.start(&api, leadership, self.pods_without_sidecar, self.capture_failures, process);
+                sidecars.start(
+                    &api,
+                    leadership,
+                    self.pods_without_sidecar,
+                    self.capture_failures,
+                    process,
+                );
             }
         }
         if joining::prepare(&data, config)?
@@ -268,15 +330,27 @@ impl KubernetesTasks {
         {
             tracing::warn!(error = %chain(&error), "joining the federation without a copy of the key");
         }
-        tasks.spawn("cluster DNS", self.cluster_dns.run(process.readiness.clone(), drain.clone()));
+        tasks.spawn(
+            "cluster DNS",
+            self.cluster_dns
+                .run(process.readiness.clone(), drain.clone()),
+        );
         tasks.spawn_fallible(
             "identity mirror",
-            mirror.run(config.replica().map(|_| api.secret(IDENTITY_SECRET).changes()), drain.clone()),
+            mirror.run(
+                config
+                    .replica()
+                    .map(|_| api.secret(IDENTITY_SECRET).changes()),
+                drain.clone(),
+            ),
         );
         if let Some(controller) = self.controller {
             tasks.spawn("MCS controller", controller.run(drain.clone()));
         }
-        tasks.spawn("egress ports", egress_ports::save_changes(data, self.saved_ports, drain.clone()));
+        tasks.spawn(
+            "egress ports",
+            egress_ports::save_changes(data, self.saved_ports, drain.clone()),
+        );
         Ok((self.planner, self.updates))
     }
 }

@@ -24,8 +24,17 @@ pub(super) struct Leadership {
 impl Leadership {
     pub(super) fn new(has_replicas: bool) -> Self {
         let step = || watch::Sender::new(!has_replicas);
-        let role = watch::Sender::new(if has_replicas { Role::Follower(None) } else { Role::Leader });
-        Self { role, may_publish: step(), publishes: step(), writes: step() }
+        let role = watch::Sender::new(if has_replicas {
+            Role::Follower(None)
+        } else {
+            Role::Leader
+        });
+        Self {
+            role,
+            may_publish: step(),
+            publishes: step(),
+            writes: step(),
+        }
     }
 
     /// Starts a task in each term, and cancels it at the end of the term.
@@ -38,9 +47,11 @@ impl Leadership {
         let (mut writes, drain) = (self.writes.subscribe(), drain.clone());
         tasks.spawn(name, async move {
             let terms = async {
-                while run_while(&mut writes, |writes| *writes, async { task(drain.clone()).await })
-                    .await
-                    .is_none()
+                while run_while(&mut writes, |writes| *writes, async {
+                    task(drain.clone()).await
+                })
+                .await
+                .is_none()
                 {}
             };
             tokio::select! {

@@ -50,8 +50,11 @@ impl Measuring {
         let mut last = Instant::now();
         let mut inputs = Arc::clone(&self.status.failover_inputs.borrow());
         let (mut connected, mut failures) = (BTreeMap::new(), LastingFailures::default());
-        let (mut load, mut demand, mut emptied) =
-            (self.status.loads.subscribe(), Arc::default(), BTreeMap::new());
+        let (mut load, mut demand, mut emptied) = (
+            self.status.loads.subscribe(),
+            Arc::default(),
+            BTreeMap::new(),
+        );
         loop {
             let demand_changed = async {
                 sleep_until(last + DEMAND_INTERVAL).await;
@@ -74,16 +77,24 @@ impl Measuring {
             demand = Arc::clone(&load.borrow().total);
             let interval_ms = u32::try_from(last.elapsed().as_millis()).unwrap_or(u32::MAX);
             last = Instant::now();
-            let earlier =
-                std::mem::replace(&mut inputs, Arc::clone(&self.status.failover_inputs.borrow_and_update()));
-            inputs.recovered(&earlier).for_each(|cluster| self.traffic.recovered(cluster));
+            let earlier = std::mem::replace(
+                &mut inputs,
+                Arc::clone(&self.status.failover_inputs.borrow_and_update()),
+            );
+            inputs
+                .recovered(&earlier)
+                .for_each(|cluster| self.traffic.recovered(cluster));
             let nodes = self.status.xds.nodes();
             let missing = self
                 .status
                 .kubernetes
                 .as_ref()
                 .map(|status| report_limits::pods(&status.pods_without_sidecar.borrow()));
-            let ir = self.status.ir.as_ref().and_then(|mesh| Some(mesh.borrow().clone()?.ir));
+            let ir = self
+                .status
+                .ir
+                .as_ref()
+                .and_then(|mesh| Some(mesh.borrow().clone()?.ir));
             let mut links = link_samples(&self.probes, Instant::now());
             for (cluster, sample) in &mut links {
                 // The dashboard shows an outage only when failover has confirmed it.
@@ -97,13 +108,19 @@ impl Measuring {
                 gateways: gateway_states(&statuses),
                 envoys: u32::try_from(nodes.len()).unwrap_or(u32::MAX),
                 failing_targets: self.traffic.failing_targets(),
-                traffic: TrafficReport { interval_ms, ..self.traffic.take() },
+                traffic: TrafficReport {
+                    interval_ms,
+                    ..self.traffic.take()
+                },
                 proxies: proxy_states(nodes, &self.delaying_rotation.borrow()),
                 policy_problems: policy_problems(&self.status),
                 failures: failures.update(self.status.failures(), last),
                 pods_without_sidecar: missing.unwrap_or_default(),
                 rules: ir.as_deref().map(diagnostics::reported).unwrap_or_default(),
-                access: ir.as_deref().map(diagnostics::reported_access).unwrap_or_default(),
+                access: ir
+                    .as_deref()
+                    .map(diagnostics::reported_access)
+                    .unwrap_or_default(),
                 demand: BTreeMap::clone(&demand),
                 drained_connections: drained_connections(&statuses),
             };
@@ -125,35 +142,65 @@ impl Measuring {
 /// The security policies that are not enforced as written.
 fn policy_problems(status: &StatusPage) -> Vec<String> {
     let (source, routes) = (status.source.borrow(), status.route_problems.borrow());
-    let problems = source.problems.iter().chain(routes.iter()).filter(|problem| problem.concerns_security());
+    let problems = source
+        .problems
+        .iter()
+        .chain(routes.iter())
+        .filter(|problem| problem.concerns_security());
     report_limits::problems(problems)
 }
 
 /// Which gateways are connected.
 fn connections(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<String, bool> {
-    statuses.iter().map(|(name, status)| (name.clone(), status.open_watches > 0)).collect()
+    statuses
+        .iter()
+        .map(|(name, status)| (name.clone(), status.open_watches > 0))
+        .collect()
 }
 
 /// The remaining connections of each drain that all connected gateways have counted. A partial sum could report zero too early.
 fn drained_connections(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<DrainScope, u32> {
-    let counts = || statuses.values().filter(|it| it.open_watches > 0).map(|it| &it.drained_connections);
+    let counts = || {
+        statuses
+            .values()
+            .filter(|it| it.open_watches > 0)
+            .map(|it| &it.drained_connections)
+    };
     let sum = |scope: &DrainScope| {
-        let open = counts().try_fold(0_u32, |sum, counts| Some(sum.saturating_add(*counts.get(scope)?)))?;
+        let open = counts().try_fold(0_u32, |sum, counts| {
+            Some(sum.saturating_add(*counts.get(scope)?))
+        })?;
         Some((scope.clone(), open))
     };
-    counts().take(1).flat_map(BTreeMap::keys).filter_map(sum).collect()
+    counts()
+        .take(1)
+        .flat_map(BTreeMap::keys)
+        .filter_map(sum)
+        .collect()
 }
 
 /// Whether each of these drains has no connection left.
 fn emptied_drains(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<DrainScope, bool> {
-    drained_connections(statuses).into_iter().map(|(scope, open)| (scope, open == 0)).collect()
+    drained_connections(statuses)
+        .into_iter()
+        .map(|(scope, open)| (scope, open == 0))
+        .collect()
 }
 
-fn proxy_states(nodes: Nodes, delaying_rotation: &BTreeSet<String>) -> BTreeMap<String, ProxyState> {
+fn proxy_states(
+    nodes: Nodes,
+    delaying_rotation: &BTreeSet<String>,
+) -> BTreeMap<String, ProxyState> {
     let state = |(name, status): (String, NodeStatus)| {
         let connected = status.connected_at.map_or(0, |at| at.elapsed().as_millis());
         let connected_ms = u64::try_from(connected).unwrap_or(u64::MAX);
-        (name, ProxyState { connected_ms, problem: status.problem().cloned() })
+        (
+            name,
+            ProxyState {
+                connected_ms,
+                problem: status.problem().cloned(),
+            },
+        )
     };
     let mut by_name: BTreeMap<_, _> = nodes.into_iter().map(state).collect();
     for name in delaying_rotation {
@@ -175,7 +222,9 @@ fn gateway_states(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<String
         problems: status.problems.clone(),
     };
     let current = statuses.iter().filter(|(_, status)| is_current(status));
-    current.map(|(name, status)| (name.clone(), state(status))).collect()
+    current
+        .map(|(name, status)| (name.clone(), state(status)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -191,12 +240,26 @@ mod tests {
             (&[], None),
         ] {
             let status = |(index, (open_watches, open)): (usize, &(usize, Option<u32>))| {
-                let drained_connections = open.iter().map(|open| (DrainScope::Cluster, *open)).collect();
+                let drained_connections = open
+                    .iter()
+                    .map(|open| (DrainScope::Cluster, *open))
+                    .collect();
                 let open_watches = *open_watches;
-                (index.to_string(), GatewayStatus { open_watches, drained_connections, ..Default::default() })
+                (
+                    index.to_string(),
+                    GatewayStatus {
+                        open_watches,
+                        drained_connections,
+                        ..Default::default()
+                    },
+                )
             };
             let sums = drained_connections(&gateways.iter().enumerate().map(status).collect());
-            assert_eq!(sums.get(&DrainScope::Cluster).copied(), expected, "{gateways:?}");
+            assert_eq!(
+                sums.get(&DrainScope::Cluster).copied(),
+                expected,
+                "{gateways:?}"
+            );
         }
     }
 
@@ -210,7 +273,10 @@ mod tests {
         let stopped = status(0, Some(Instant::now()));
         let mut statuses = BTreeMap::from([("a".to_owned(), stopped)]);
         let reported = |statuses: &BTreeMap<_, _>| -> Vec<(String, bool)> {
-            gateway_states(statuses).into_iter().map(|(name, gateway)| (name, gateway.connected)).collect()
+            gateway_states(statuses)
+                .into_iter()
+                .map(|(name, gateway)| (name, gateway.connected))
+                .collect()
         };
         tokio::time::advance(REPORTED_AFTER_DISCONNECT * 2).await;
         assert_eq!(reported(&statuses), [("a".to_owned(), false)]);

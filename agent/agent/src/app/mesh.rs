@@ -21,7 +21,10 @@ use crate::storage::DataDir;
 pub(super) type Translations = watch::Receiver<Option<Arc<Translation>>>;
 
 /// Waits for a new translation. `None` at the drain.
-pub(super) async fn next(translations: &mut Translations, drain: &DrainWatcher) -> Option<Arc<Translation>> {
+pub(super) async fn next(
+    translations: &mut Translations,
+    drain: &DrainWatcher,
+) -> Option<Arc<Translation>> {
     tokio::select! {
         Ok(()) = translations.changed() => translations.borrow_and_update().clone(),
         () = drain.wait() => None,
@@ -45,15 +48,27 @@ pub(super) fn start(
     objects: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
     Process { tasks, drain, .. }: &Process,
 ) -> Result<Option<(MeshPlanner, MeshChannels)>, Failure> {
-    let Some(settings) = config.mesh_settings() else { return Ok(None) };
+    let Some(settings) = config.mesh_settings() else {
+        return Ok(None);
+    };
     let (keys, keys_seen) = watch::channel(jwks::saved::load(data));
     tasks.spawn(
         "saved JWKS",
-        jwks::saved::save_changes(Arc::clone(data), source.clone(), keys.subscribe(), drain.clone()),
+        jwks::saved::save_changes(
+            Arc::clone(data),
+            source.clone(),
+            keys.subscribe(),
+            drain.clone(),
+        ),
     );
     tasks.spawn(
         "JWKS",
-        jwks::follow(Fetcher::new().or_exit(Exit::Internal)?, source.clone(), keys, drain.clone()),
+        jwks::follow(
+            Fetcher::new().or_exit(Exit::Internal)?,
+            source.clone(),
+            keys,
+            drain.clone(),
+        ),
     );
     Ok(Some(MeshPlanner::new(settings, objects, keys_seen)))
 }

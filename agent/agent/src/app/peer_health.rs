@@ -18,7 +18,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::links::LinkDebouncer;
-use crate::control::probes::{ProbeReports, Probes, best_measurements, next_expiry, unreachable_gateways};
+use crate::control::probes::{
+    ProbeReports, Probes, best_measurements, next_expiry, unreachable_gateways,
+};
 use crate::load::{LoadState, Loads};
 
 /// Time without a message from a server after which the view counts as outdated. Servers send one each second, and an election is shorter.
@@ -36,9 +38,19 @@ impl ClustersetClock {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let leader_time = self.0.get().and_then(|client| {
             let watch = client.watch.borrow();
-            Some(watch.leader_time.plus(millis(watch.last_message_at?.elapsed())))
+            Some(
+                watch
+                    .leader_time
+                    .plus(millis(watch.last_message_at?.elapsed())),
+            )
         });
-        let local_time = || UnixMillis(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, millis));
+        let local_time = || {
+            UnixMillis(
+                SystemTime::now()
+                    .duration_since(UNIX_EPOCH)
+                    .map_or(0, millis),
+            )
+        };
         leader_time.unwrap_or_else(local_time)
     }
 }
@@ -90,15 +102,26 @@ impl PeerHealthTracker {
         let now = self.clock.now();
         let measurements = best_measurements(&self.reports.borrow_and_update(), Instant::now());
         let last = Arc::clone(&self.inputs);
-        let links = self.links.update(&last.links, &measurements, Instant::now(), now);
+        let links = self
+            .links
+            .update(&last.links, &measurements, Instant::now(), now);
         let same_policies = *policies == self.policies;
         if links != last.links || !same_policies {
-            let effective =
-                if same_policies { last.policies.clone() } else { policy::effective_policies(policies) };
+            let effective = if same_policies {
+                last.policies.clone()
+            } else {
+                policy::effective_policies(policies)
+            };
             self.policies.clone_from(policies);
-            let reported = FailoverInputs { links: links.clone(), policies: policy::reported(&effective) };
+            let reported = FailoverInputs {
+                links: links.clone(),
+                policies: policy::reported(&effective),
+            };
             self.reported.send_replace(reported.into());
-            self.inputs = Arc::new(FailoverInputs { links, policies: effective });
+            self.inputs = Arc::new(FailoverInputs {
+                links,
+                policies: effective,
+            });
         }
         let unreachable = unreachable_gateways(&self.reports.borrow(), Instant::now());
         self.is_disconnected = self.disconnected_at() <= Instant::now();
@@ -114,7 +137,11 @@ impl PeerHealthTracker {
 
     /// When the agent counts as disconnected, unless a server sends a message before.
     fn disconnected_at(&self) -> Instant {
-        let last_message_at = self.clock.0.get().and_then(|client| client.watch.borrow().last_message_at);
+        let last_message_at = self
+            .clock
+            .0
+            .get()
+            .and_then(|client| client.watch.borrow().last_message_at);
         last_message_at.unwrap_or(self.started) + DISCONNECTED_AFTER
     }
 
@@ -124,8 +151,11 @@ impl PeerHealthTracker {
         let expiry = next_expiry(&self.reports.borrow(), Instant::now());
         let expiry = expiry.into_iter().chain(self.links.next_change()).min();
         let wait = deadline.map(|at| Duration::from_millis(at.since(self.clock.now())));
-        let check_at =
-            if self.is_disconnected { Instant::now() + RECONNECT_CHECK } else { self.disconnected_at() };
+        let check_at = if self.is_disconnected {
+            Instant::now() + RECONNECT_CHECK
+        } else {
+            self.disconnected_at()
+        };
         tokio::select! {
             () = sleep_until(check_at) => {}
             Ok(()) = self.reports.changed() => {}

@@ -131,30 +131,43 @@ impl Planner {
         let mut budget = super::import_budget::ImportBudget::default();
         // When to re-plan without new input.
         let mut replan_at: Option<UnixMillis> = None;
-        let (mut role, mut may_publish) =
-            (self.leadership.role.subscribe(), self.leadership.may_publish.subscribe());
+        let (mut role, mut may_publish) = (
+            self.leadership.role.subscribe(),
+            self.leadership.may_publish.subscribe(),
+        );
         loop {
             let started = Instant::now();
             // Read before the trust configuration, which a new leader updates first.
             let publishes = *may_publish.borrow_and_update();
             let source = Arc::clone(&self.source.borrow_and_update());
             // Read before the view, so that a view is never taken for confirmed too early.
-            let view_confirmed = self.kubernetes.as_mut().is_some_and(KubernetesPlanner::is_view_confirmed);
+            let view_confirmed = self
+                .kubernetes
+                .as_mut()
+                .is_some_and(KubernetesPlanner::is_view_confirmed);
             let view = Arc::clone(&self.view.borrow_and_update());
-            self.local_views.set_gateways_keep_connections(*self.keeps_connections.borrow_and_update());
-            let local = self.local_views.get(&source, &view, self.mesh.as_mut(), self.peer_health.now());
+            self.local_views
+                .set_gateways_keep_connections(*self.keeps_connections.borrow_and_update());
+            let local =
+                self.local_views
+                    .get(&source, &view, self.mesh.as_mut(), self.peer_health.now());
             // After the shared policies are read: they also apply if their export is left out.
             let view = budget.admit(&view, &self.plan_config.cluster);
             let trust = self.apply_trust();
             let failover = self.peer_health.update(&source.objects.policies);
-            if self.publish(&view, &local) | send_if_changed(&self.leadership.publishes, publishes) {
+            if self.publish(&view, &local) | send_if_changed(&self.leadership.publishes, publishes)
+            {
                 // Lets the publisher, which was woken on this thread, run before planning.
                 yield_now().await;
             }
             self.metrics.source_changed(&source);
-            let has_new_ports =
-                self.kubernetes.as_mut().is_some_and(|kubernetes| kubernetes.follow_ports(publishes));
-            if self.update_plan_config(&source, &local) | self.update_local_paths().await || has_new_ports {
+            let has_new_ports = self
+                .kubernetes
+                .as_mut()
+                .is_some_and(|kubernetes| kubernetes.follow_ports(publishes));
+            if self.update_plan_config(&source, &local) | self.update_local_paths().await
+                || has_new_ports
+            {
                 planned = None;
             }
             let inputs = PlanInputs {
@@ -168,7 +181,9 @@ impl Planner {
                 is_disconnected: failover.is_disconnected,
             };
             let due = replan_at.is_some_and(|at| at <= failover.now);
-            let changed = !planned.as_ref().is_some_and(|planned| planned.is_same(&inputs));
+            let changed = !planned
+                .as_ref()
+                .is_some_and(|planned| planned.is_same(&inputs));
             let (view, local) = (Arc::clone(&inputs.view), Arc::clone(&inputs.local));
             if view.revision != Revision(0) && (due || changed) {
                 if let Some(kubernetes) = &mut self.kubernetes {
@@ -214,16 +229,24 @@ impl Planner {
 
     /// On Kubernetes, only services in existing namespaces are imported, and they have derived Services. Returns whether that changed.
     fn update_plan_config(&mut self, source: &SourceState, local: &LocalView) -> bool {
-        let Some(kubernetes) = self.kubernetes.as_mut().filter(|kubernetes| kubernetes.writes_imports) else {
+        let Some(kubernetes) = self
+            .kubernetes
+            .as_mut()
+            .filter(|kubernetes| kubernetes.writes_imports)
+        else {
             return false;
         };
         let (objects, config) = (&source.objects, &mut self.plan_config);
         let mut pod_access =
-            kubernetes.pod_access.update(source, local, &config.vip_view, Instant::now().into());
+            kubernetes
+                .pod_access
+                .update(source, local, &config.vip_view, Instant::now().into());
         if *self.has_earlier_replica.borrow_and_update() {
             pod_access = pod_access.for_earlier_release();
         }
-        if config.namespaces.as_ref() == Some(&objects.namespaces) && config.pod_access == pod_access {
+        if config.namespaces.as_ref() == Some(&objects.namespaces)
+            && config.pod_access == pod_access
+        {
             return false;
         }
         let config = Arc::make_mut(config);
@@ -244,15 +267,27 @@ impl Planner {
 
     /// Updates the publication and the status page. Returns whether the publication changed.
     fn publish(&mut self, view: &FederationView, local: &Arc<LocalView>) -> bool {
-        let gateways = own_gateways(&self.config, self.kubernetes.as_mut(), &self.gateway_hosts, view);
+        let gateways = own_gateways(
+            &self.config,
+            self.kubernetes.as_mut(),
+            &self.gateway_hosts,
+            view,
+        );
         let bundle = self.plan_config.bundle.clone();
         let support = GatewaySupport {
             lists_endpoints: *self.lists_endpoints.borrow_and_update(),
             knows_paths: *self.knows_paths.borrow_and_update(),
         };
         let hosts = Arc::clone(&self.ingress_hosts.borrow_and_update());
-        let publication =
-            publication::build(&self.config, &self.instance, bundle, gateways, &hosts, local, support);
+        let publication = publication::build(
+            &self.config,
+            &self.instance,
+            bundle,
+            gateways,
+            &hosts,
+            local,
+            support,
+        );
         self.local.send_if_modified(|last| {
             let changed = !Arc::ptr_eq(last, local);
             *last = Arc::clone(local);
@@ -268,20 +303,41 @@ impl Planner {
         failover: &FailoverContext,
         started: Instant,
     ) -> Option<UnixMillis> {
-        let PlanInputs { view, local, trust, hosts, .. } = inputs;
+        let PlanInputs {
+            view,
+            local,
+            trust,
+            hosts,
+            ..
+        } = inputs;
         let view = &resolve_view(view, hosts, failover);
         let mut desired = self.planner.plan(view, local, &self.plan_config, failover);
         if let Some(kubernetes) = &mut self.kubernetes {
-            let imported: BTreeSet<_> =
-                desired.clusterset.imports.keys().chain(desired.clusterset.udp_imports.keys()).collect();
+            let imported: BTreeSet<_> = desired
+                .clusterset
+                .imports
+                .keys()
+                .chain(desired.clusterset.udp_imports.keys())
+                .collect();
             let ports = kubernetes.assign_ports(imported.iter().copied(), view);
             // The plan contains the assigned ports. They change only when a port is imported or no longer imported.
-            if !self.plan_config.listen_ports.as_ref().is_some_and(|planned| Arc::ptr_eq(planned, &ports)) {
+            if !self
+                .plan_config
+                .listen_ports
+                .as_ref()
+                .is_some_and(|planned| Arc::ptr_eq(planned, &ports))
+            {
                 Arc::make_mut(&mut self.plan_config).listen_ports = Some(ports);
                 desired = self.planner.plan(view, local, &self.plan_config, failover);
             }
         }
-        let DesiredState { dns, clusterset, direct, capacities, next_change_at } = desired;
+        let DesiredState {
+            dns,
+            clusterset,
+            direct,
+            capacities,
+            next_change_at,
+        } = desired;
         self.loads.set_capacities(capacities);
         if let Some(kubernetes) = &mut self.kubernetes {
             kubernetes.direct = agent_ir::memo::reuse(Some(&kubernetes.direct), direct);
@@ -289,10 +345,12 @@ impl Planner {
         let names = dns.services.len();
         let bundles = is_rotation_in_progress(view).then(|| clusterset.trust.bundles.clone());
         let sequence = self.data_plane.set(clusterset);
-        self.trust_rollout.plan_applied(view, trust, bundles, sequence);
+        self.trust_rollout
+            .plan_applied(view, trust, bundles, sequence);
         self.dns.set(dns);
         self.applied.send_replace(view.revision);
-        self.metrics.plan_applied(local, names, view.revision, started.elapsed());
+        self.metrics
+            .plan_applied(local, names, view.revision, started.elapsed());
         next_change_at
     }
 }
@@ -307,7 +365,10 @@ pub(super) fn own_gateways(
     hosts: &GatewayHosts,
     view: &FederationView,
 ) -> OwnGateways {
-    let configured = OwnGateways { addresses: config.gateways.clone(), named: config.named_gateways.clone() };
+    let configured = OwnGateways {
+        addresses: config.gateways.clone(),
+        named: config.named_gateways.clone(),
+    };
     let found = match kubernetes {
         // Other clusters would dial these addresses in their own networks.
         _ if config.connectivity.published.no_inbound => Some(OwnGateways::default()),
@@ -318,9 +379,10 @@ pub(super) fn own_gateways(
     let answers = hosts.answers();
     match (found, view.clusters.get(&config.cluster)) {
         (Some(found), last) => found.resolve(&answers, last),
-        (None, Some(last)) => {
-            OwnGateways { addresses: last.gateways.clone(), named: last.named_gateways.clone() }
-        }
+        (None, Some(last)) => OwnGateways {
+            addresses: last.gateways.clone(),
+            named: last.named_gateways.clone(),
+        },
         (None, None) => OwnGateways::default(),
     }
 }

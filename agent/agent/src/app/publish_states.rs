@@ -16,8 +16,14 @@ pub(super) type PublishStates = Arc<BTreeMap<ServiceId, PublishState>>;
 
 /// The exports of `cluster` in a view count as committed until the servers report otherwise.
 pub(super) fn last_published(view: &FederationView, cluster: &ClusterId) -> PublishStates {
-    let own = view.exports.iter().filter(|(_, exporters)| exporters.contains_key(cluster));
-    Arc::new(own.map(|(id, _)| (id.clone(), PublishState::Committed)).collect())
+    let own = view
+        .exports
+        .iter()
+        .filter(|(_, exporters)| exporters.contains_key(cluster));
+    Arc::new(
+        own.map(|(id, _)| (id.clone(), PublishState::Committed))
+            .collect(),
+    )
 }
 
 /// Forwards every change until the drain.
@@ -34,7 +40,10 @@ pub(super) async fn forward(
             started.then(|| Arc::new(next_states(&states.borrow(), &status.exports)))
         };
         let is_publishing = own.is_some();
-        send_if_changed(&states, own.unwrap_or_else(|| last_published(&view.borrow_and_update(), &cluster)));
+        send_if_changed(
+            &states,
+            own.unwrap_or_else(|| last_published(&view.borrow_and_update(), &cluster)),
+        );
         tokio::select! {
             Ok(()) = view.changed(), if !is_publishing => {}
             changed = published.changed() => if changed.is_err() { return },
@@ -49,12 +58,19 @@ fn next_states(
     items: &BTreeMap<ServiceId, ItemState>,
 ) -> BTreeMap<ServiceId, PublishState> {
     let next = |id: &ServiceId, item: &ItemState| match item {
-        ItemState::Pending if last.get(id) == Some(&PublishState::Committed) => PublishState::Committed,
+        ItemState::Pending if last.get(id) == Some(&PublishState::Committed) => {
+            PublishState::Committed
+        }
         ItemState::Pending => PublishState::Pending,
         ItemState::Committed { .. } => PublishState::Committed,
-        ItemState::Refused { reason, message, .. } => PublishState::Rejected(format!("{reason}: {message}")),
+        ItemState::Refused {
+            reason, message, ..
+        } => PublishState::Rejected(format!("{reason}: {message}")),
     };
-    items.iter().map(|(id, item)| (id.clone(), next(id, item))).collect()
+    items
+        .iter()
+        .map(|(id, item)| (id.clone(), next(id, item)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -77,14 +93,20 @@ mod tests {
 
     #[test]
     fn export_stays_committed_while_an_update_is_pending() {
-        let committed = ItemState::Committed { generation: Generation(1), revision: Revision(7) };
+        let committed = ItemState::Committed {
+            generation: Generation(1),
+            revision: Revision(7),
+        };
         let echo: ServiceId = "demo/echo".parse().unwrap();
         let mut states = BTreeMap::new();
         for (item, expected) in [
             (ItemState::Pending, PublishState::Pending),
             (committed.clone(), PublishState::Committed),
             (ItemState::Pending, PublishState::Committed),
-            (refused(), PublishState::Rejected("too_many_exports: limit reached".to_owned())),
+            (
+                refused(),
+                PublishState::Rejected("too_many_exports: limit reached".to_owned()),
+            ),
             (ItemState::Pending, PublishState::Pending),
             (committed, PublishState::Committed),
         ] {
@@ -106,7 +128,11 @@ mod tests {
             drain,
         ));
         status.send_modify(|status| status.exports = items(refused()));
-        let received = receiver.wait_for(|states| !states.is_empty()).await.unwrap().clone();
+        let received = receiver
+            .wait_for(|states| !states.is_empty())
+            .await
+            .unwrap()
+            .clone();
         assert_eq!(received.len(), 1);
         status.send_modify(|status| status.problem = Some("no server".to_owned()));
         trigger.drain(std::time::Duration::from_secs(5)).await;

@@ -16,7 +16,9 @@ use federation_model::Revision;
 use federation_model::measurements::Measurements;
 use federation_trust::authorize::AllowOnly;
 use federation_trust::infra::cluster_agent_id;
-use federation_trust::tls::{ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config};
+use federation_trust::tls::{
+    ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config,
+};
 use federation_trust::{BundleSet, CertificateIssuer, SharedBundles};
 use prometheus_client::registry::Registry;
 use rustls::ClientConfig;
@@ -91,9 +93,15 @@ impl Replicas {
     /// See [`Followers::trusted`].
     pub(super) fn trusted(&self) -> Option<Revision> {
         let pods = self.pods.borrow();
-        let is_other =
-            |pod: &&SystemPod| pod.is_ready && pod.component == Component::Replica && pod.name != self.name;
-        self.followers.trusted(pods.as_ref()?.iter().filter(is_other).map(|pod| pod.name.as_str()))
+        let is_other = |pod: &&SystemPod| {
+            pod.is_ready && pod.component == Component::Replica && pod.name != self.name
+        };
+        self.followers.trusted(
+            pods.as_ref()?
+                .iter()
+                .filter(is_other)
+                .map(|pod| pod.name.as_str()),
+        )
     }
 }
 
@@ -108,8 +116,15 @@ impl ReplicaTasks {
         let certificate = AgentCertificate::issue(issuer).or_exit(Exit::Io)?;
         let (identity, alpn) = (certificate.identity(), vec![b"h2".to_vec()]);
         let bundles = SharedBundles::new(BundleSet::from_bundles([&parts.trust.borrow().bundle]).0);
-        let server = ServerAuth::Bundles { bundles: bundles.clone(), authorize: Arc::clone(&authorize) as _ };
-        let tls = client_config(ClientTls { identity: Some(identity.clone()), server, alpn: alpn.clone() });
+        let server = ServerAuth::Bundles {
+            bundles: bundles.clone(),
+            authorize: Arc::clone(&authorize) as _,
+        };
+        let tls = client_config(ClientTls {
+            identity: Some(identity.clone()),
+            server,
+            alpn: alpn.clone(),
+        });
         let server = ServerTls {
             identity,
             bundles: bundles.clone(),
@@ -117,11 +132,21 @@ impl ReplicaTasks {
             authorize,
             alpn,
         };
-        let metrics = HandshakeMetrics::register(registry.sub_registry_with_prefix("isthmus_agent_replicas"));
-        let incoming =
-            TlsIncoming::bind(parts.config.listen, server_config(server).or_exit(Exit::Internal)?, metrics)
-                .await?;
-        Ok(Self { parts, certificate, bundles, incoming, tls: tls.or_exit(Exit::Internal)? })
+        let metrics =
+            HandshakeMetrics::register(registry.sub_registry_with_prefix("isthmus_agent_replicas"));
+        let incoming = TlsIncoming::bind(
+            parts.config.listen,
+            server_config(server).or_exit(Exit::Internal)?,
+            metrics,
+        )
+        .await?;
+        Ok(Self {
+            parts,
+            certificate,
+            bundles,
+            incoming,
+            tls: tls.or_exit(Exit::Internal)?,
+        })
     }
 
     /// Starts all tasks. Call it once the objects are loaded, because a leader publishes them. `trusted` is the revision whose trust
@@ -145,9 +170,12 @@ impl ReplicaTasks {
         } = self.parts;
         let (tasks, drain, role) = (&process.tasks, &process.drain, leadership.role.subscribe());
         let (client, namespace) = (api.client(), api.namespace().to_owned());
-        let gate = process.readiness.register("connection to a federation server");
+        let gate = process
+            .readiness
+            .register("connection to a federation server");
         tasks.spawn("first connection", async move {
-            let _ = tokio::time::timeout(SERVER_TIMEOUT, wait_until(&mut has_server, |has| *has)).await;
+            let _ =
+                tokio::time::timeout(SERVER_TIMEOUT, wait_until(&mut has_server, |has| *has)).await;
             drop(gate);
         });
         let (all_pods, pods) = watch::channel(None);
@@ -155,13 +183,22 @@ impl ReplicaTasks {
             "system pods",
             system_pods::run(client.clone(), namespace.clone(), all_pods, drain.clone()),
         );
-        let prober =
-            unresponsive::run(client.clone(), (namespace.clone(), name.clone()), pods.clone(), drain.clone());
+        let prober = unresponsive::run(
+            client.clone(),
+            (namespace.clone(), name.clone()),
+            pods.clone(),
+            drain.clone(),
+        );
         tasks.spawn_fallible("unresponsive pods", prober);
         let (earlier_release, has_earlier_release) = watch::channel(false);
         let is_eligible = watch::Sender::new(false);
-        let state =
-            ReplicaState { name: name.clone(), data, is_eligible, earlier_release, bundles: self.bundles };
+        let state = ReplicaState {
+            name: name.clone(),
+            data,
+            is_eligible,
+            earlier_release,
+            bundles: self.bundles,
+        };
         let election = Election {
             client,
             namespace,
@@ -174,12 +211,20 @@ impl ReplicaTasks {
             role: leadership.role.clone(),
         };
         tasks.spawn("election", election.run(drain.clone()));
-        tasks.spawn("replica certificate", self.certificate.run(trust.clone(), drain.clone()));
-        tasks.spawn("replica state", state.follow(role.clone(), pods.clone(), trust, drain.clone()));
+        tasks.spawn(
+            "replica certificate",
+            self.certificate.run(trust.clone(), drain.clone()),
+        );
+        tasks.spawn(
+            "replica state",
+            state.follow(role.clone(), pods.clone(), trust, drain.clone()),
+        );
         leadership.spawn_writer(process, "state backup", move |_| backup.clone().run());
 
-        let (followers, (to_leader, measurements)) =
-            (Followers::default(), watch::channel(Measurements::default()));
+        let (followers, (to_leader, measurements)) = (
+            Followers::default(),
+            watch::channel(Measurements::default()),
+        );
         let service = LeaderService {
             role: role.clone(),
             plane: plane.clone(),
@@ -188,9 +233,23 @@ impl ReplicaTasks {
             drain: drain.clone().into_observer(),
         };
         tasks.spawn_fallible("leader service", service.run(self.incoming, drain.clone()));
-        let follower = Follower { name: name.clone(), tls: self.tls, plane, trusted, measurements, link };
+        let follower = Follower {
+            name: name.clone(),
+            tls: self.tls,
+            plane,
+            trusted,
+            measurements,
+            link,
+        };
         tasks.spawn("follower", follower.run(role.clone(), drain.clone()));
-        Replicas { name, role, pods, followers, to_leader, has_earlier_release }
+        Replicas {
+            name,
+            role,
+            pods,
+            followers,
+            to_leader,
+            has_earlier_release,
+        }
     }
 }
 
@@ -232,7 +291,11 @@ impl ReplicaState {
 
     /// If its own pod looks like one of an earlier release, the chart is older than the image, and the pods show nothing.
     fn compare_releases(&self, pods: &[SystemPod]) {
-        let earlier: Vec<_> = pods.iter().filter(|pod| pod.knows_only_vips).map(|pod| &pod.name).collect();
+        let earlier: Vec<_> = pods
+            .iter()
+            .filter(|pod| pod.knows_only_vips)
+            .map(|pod| &pod.name)
+            .collect();
         let has_earlier = !earlier.is_empty() && !earlier.contains(&&self.name);
         if send_if_changed(&self.earlier_release, has_earlier) && has_earlier {
             tracing::info!(pods = ?earlier, "imports use only VIPs and gateways while an agent of an earlier release runs");
@@ -240,10 +303,22 @@ impl ReplicaState {
     }
 
     fn record_role(&self, role: &Role) {
-        let leader = if let Role::Follower(Some(leader)) = role { Some(leader.name.as_str()) } else { None };
-        tracing::info!(role = role.name(), leader, "the role of this replica has changed");
+        let leader = if let Role::Follower(Some(leader)) = role {
+            Some(leader.name.as_str())
+        } else {
+            None
+        };
+        tracing::info!(
+            role = role.name(),
+            leader,
+            "the role of this replica has changed"
+        );
         let file = self.data.file(LEADER_FILE);
         // The file only lets a restarted leader continue while the API server is down.
-        let _ = if role.publishes() { std::fs::write(file, "") } else { std::fs::remove_file(file) };
+        let _ = if role.publishes() {
+            std::fs::write(file, "")
+        } else {
+            std::fs::remove_file(file)
+        };
     }
 }

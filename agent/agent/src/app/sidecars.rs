@@ -72,7 +72,10 @@ impl SidecarTasks {
     ) -> Result<Self, Failure> {
         let service = format!("{SERVICE}.{}.svc", kubernetes.namespace);
         let certificate = WebhookCertificate::default();
-        let ca_config_map = kubernetes.control.as_ref().map(|control| control.ca_config_map.clone());
+        let ca_config_map = kubernetes
+            .control
+            .as_ref()
+            .map(|control| control.ca_config_map.clone());
         let settings = Settings {
             cluster: config.cluster.clone(),
             trust_domain: config.trust_domain.clone(),
@@ -88,7 +91,10 @@ impl SidecarTasks {
             version: Some(build_info::VERSION.to_owned()),
             user: Default::default(),
         };
-        let wait_image = sidecars.ambient.as_ref().map(|ambient| ambient.image.clone());
+        let wait_image = sidecars
+            .ambient
+            .as_ref()
+            .map(|ambient| ambient.image.clone());
         let (report, without_sidecar) = mpsc::channel(MAX_EVENTS);
         let webhook = InjectionServer::bind(
             sidecars.webhook,
@@ -118,7 +124,10 @@ impl SidecarTasks {
             has_ambient: sidecars.ambient.is_some(),
             has_capture_daemon_set: sidecars.capture_image.is_none(),
             node_namespace: sidecars.node_namespace.clone(),
-            machines: sidecars.ambient.as_ref().and_then(|ambient| ambient.machines),
+            machines: sidecars
+                .ambient
+                .as_ref()
+                .and_then(|ambient| ambient.machines),
             source,
             certificate,
             without_sidecar,
@@ -157,16 +166,32 @@ impl SidecarTasks {
         });
         if self.has_capture_daemon_set {
             let (client, namespace) = (client.clone(), self.node_namespace.clone());
-            leadership.spawn_writer(process, "self-tests of the capture DaemonSet", move |drain| {
-                capture_failures::run(client.clone(), namespace.clone(), failures.clone(), drain)
-            });
+            leadership.spawn_writer(
+                process,
+                "self-tests of the capture DaemonSet",
+                move |drain| {
+                    capture_failures::run(
+                        client.clone(),
+                        namespace.clone(),
+                        failures.clone(),
+                        drain,
+                    )
+                },
+            );
         }
         if self.machines.is_some() {
-            let (client, source, translations) = (client.clone(), self.source, self.translations.clone());
+            let (client, source, translations) =
+                (client.clone(), self.source, self.translations.clone());
             let errors = api.write_errors.clone();
             leadership.spawn_writer(process, "endpoints of machines", move |drain| {
                 let errors = errors.reporter("EndpointSlices of machines");
-                machines::slices::run(client.clone(), source.clone(), translations.clone(), errors, drain)
+                machines::slices::run(
+                    client.clone(),
+                    source.clone(),
+                    translations.clone(),
+                    errors,
+                    drain,
+                )
             });
         }
         if let Some(ingress) = self.ingress {
@@ -182,16 +207,24 @@ impl SidecarTasks {
             ),
         );
         tasks.spawn_fallible("injection", self.webhook.run(client.clone(), drain.clone()));
-        tasks.spawn("sidecar events", pod_events::run(client.clone(), self.without_sidecar));
+        tasks.spawn(
+            "sidecar events",
+            pod_events::run(client.clone(), self.without_sidecar),
+        );
         let registration = Registration {
             name: self.service,
             secret: self.has_replicas.then(|| api.secret(WEBHOOK_SECRET)),
             certificate: self.certificate,
             is_leader: leadership.writes.subscribe(),
-            ready: self.has_replicas.then(|| process.readiness.register("certificate of the webhook")),
+            ready: self
+                .has_replicas
+                .then(|| process.readiness.register("certificate of the webhook")),
         };
         let errors = api.write_errors.reporter("configuration of the webhooks");
-        tasks.spawn("webhook certificate", registration.run(client, errors, drain.clone()));
+        tasks.spawn(
+            "webhook certificate",
+            registration.run(client, errors, drain.clone()),
+        );
     }
 }
 
@@ -202,7 +235,11 @@ async fn follow_namespaces(
     drain: DrainWatcher,
 ) {
     while let Some(translation) = next(&mut translations, &drain).await {
-        let of_gateways = translation.ingresses.gateways.keys().filter_map(|key| key.namespace.parse().ok());
+        let of_gateways = translation
+            .ingresses
+            .gateways
+            .keys()
+            .filter_map(|key| key.namespace.parse().ok());
         let all = translation
             .mesh
             .pods

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use agent_kubernetes::source::{Feeds, KubernetesSource, LocalGateways, SourceOptions, SourceStatus};
+use agent_kubernetes::source::{
+    Feeds, KubernetesSource, LocalGateways, SourceOptions, SourceStatus,
+};
 use agent_mcs::ObservedObjects;
 use agent_translate::cluster::MeshObjects;
 use federation_kit::drain::DrainWatcher;
@@ -59,18 +61,38 @@ impl Source {
                 };
                 let (source, feeds) =
                     KubernetesSource::open(api.client(), options, registry).or_exit(Exit::Io)?;
-                let Feeds { state, observed, gateways, mesh } = feeds;
-                let kubernetes = Some(KubernetesFeeds { observed, gateways, mesh, status: source.status() });
-                Ok((Self::Kubernetes(Box::new(source)), SourceFeeds { state, kubernetes }))
+                let Feeds {
+                    state,
+                    observed,
+                    gateways,
+                    mesh,
+                } = feeds;
+                let kubernetes = Some(KubernetesFeeds {
+                    observed,
+                    gateways,
+                    mesh,
+                    status: source.status(),
+                });
+                Ok((
+                    Self::Kubernetes(Box::new(source)),
+                    SourceFeeds { state, kubernetes },
+                ))
             }
             (SourceConfig::Files(directory), _) => {
                 let (source, state) =
                     FilesSource::open(directory, Some(data.file("manifests"))).or_exit(Exit::Io)?;
-                Ok((Self::Files(Box::new(source)), SourceFeeds { state, kubernetes: None }))
+                Ok((
+                    Self::Files(Box::new(source)),
+                    SourceFeeds {
+                        state,
+                        kubernetes: None,
+                    },
+                ))
             }
-            (SourceConfig::Kubernetes(_), None) => {
-                Err(Failure::new(Exit::Internal, "there is no connection to the API server"))
-            }
+            (SourceConfig::Kubernetes(_), None) => Err(Failure::new(
+                Exit::Internal,
+                "there is no connection to the API server",
+            )),
         }
     }
 

@@ -17,10 +17,22 @@ pub(super) struct ApiServerReviewer(pub(super) TokenReviewer);
 impl ReviewToken for ApiServerReviewer {
     fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<TokenOwner, TokenReviewError>> {
         async move {
-            let account = self.0.review(token, AUDIENCE).await.map_err(to_review_error)?;
-            let namespace =
-                account.namespace.parse().map_err(|error| TokenReviewError::Invalid(Box::new(error)))?;
-            Ok(TokenOwner { account: AccountName { namespace, name: account.name }, pod: account.pod })
+            let account = self
+                .0
+                .review(token, AUDIENCE)
+                .await
+                .map_err(to_review_error)?;
+            let namespace = account
+                .namespace
+                .parse()
+                .map_err(|error| TokenReviewError::Invalid(Box::new(error)))?;
+            Ok(TokenOwner {
+                account: AccountName {
+                    namespace,
+                    name: account.name,
+                },
+                pod: account.pod,
+            })
         }
         .boxed()
     }

@@ -59,7 +59,10 @@ struct AppliedTrust {
 
 impl TrustRolloutTracker {
     pub(super) fn new() -> Self {
-        Self { target: watch::Sender::new(None), last: None }
+        Self {
+            target: watch::Sender::new(None),
+            last: None,
+        }
     }
 
     /// The present target; `None` while no CA is being rotated.
@@ -78,7 +81,8 @@ impl TrustRolloutTracker {
     ) {
         let Some(bundles) = bundles else {
             self.last = None;
-            self.target.send_if_modified(|target| target.take().is_some());
+            self.target
+                .send_if_modified(|target| target.take().is_some());
             return;
         };
         let rotations: BTreeMap<_, _> = view
@@ -88,8 +92,10 @@ impl TrustRolloutTracker {
             .collect();
         let signing_ca = trust.signing_ca.id();
         let ca_manager_ready = rotations.get(&trust.bundle.trust_domain).copied() == trust.rotation;
-        let same_trust =
-            self.last.as_ref().filter(|last| last.bundles == bundles && last.target.signing_ca == signing_ca);
+        let same_trust = self
+            .last
+            .as_ref()
+            .filter(|last| last.bundles == bundles && last.target.signing_ca == signing_ca);
         if same_trust.is_some_and(|last| {
             last.rotations == rotations && last.target.ca_manager_ready == ca_manager_ready
         }) {
@@ -97,26 +103,40 @@ impl TrustRolloutTracker {
             return;
         }
         let sequence = same_trust.map_or(sequence, |last| last.target.sequence);
-        let target = RolloutTarget { revision: view.revision, sequence, signing_ca, ca_manager_ready };
-        self.last = Some(AppliedTrust { bundles, rotations, target });
+        let target = RolloutTarget {
+            revision: view.revision,
+            sequence,
+            signing_ca,
+            ca_manager_ready,
+        };
+        self.last = Some(AppliedTrust {
+            bundles,
+            rotations,
+            target,
+        });
         self.target.send_replace(Some(target));
     }
 }
 
 /// Whether any CA of the federation is being rotated.
 pub(super) fn is_rotation_in_progress(view: &FederationView) -> bool {
-    view.bundles.values().any(|bundle| bundle.rotation.is_some())
+    view.bundles
+        .values()
+        .any(|bundle| bundle.rotation.is_some())
 }
 
 impl RolloutTarget {
     /// Whether the gateway applied the trust configuration and uses a certificate of the signing CA, or is gone.
     fn is_reached_by(&self, gateway: &GatewayStatus) -> bool {
         if gateway.open_watches == 0 {
-            return gateway.disconnected_at.is_none_or(|at| at.elapsed() > RECONNECT_TIME);
+            return gateway
+                .disconnected_at
+                .is_none_or(|at| at.elapsed() > RECONNECT_TIME);
         }
         // Another replica confirms for its own gateways.
         let is_remote = gateway.open_watches == gateway.remote_watches;
-        is_remote || gateway.applied_sequence >= self.sequence && gateway.ca == Some(self.signing_ca)
+        is_remote
+            || gateway.applied_sequence >= self.sequence && gateway.ca == Some(self.signing_ca)
     }
 }
 
@@ -133,12 +153,18 @@ pub(super) struct RolloutWatcher {
 
 impl RolloutWatcher {
     /// Runs until the drain.
-    pub(super) async fn run(self, mut targets: watch::Receiver<Option<RolloutTarget>>, drain: DrainWatcher) {
+    pub(super) async fn run(
+        self,
+        mut targets: watch::Receiver<Option<RolloutTarget>>,
+        drain: DrainWatcher,
+    ) {
         let confirm = async {
             // After a start, the agent does not know yet which gateways and proxies exist.
             sleep(RECONNECT_TIME).await;
             loop {
-                let target = targets.borrow_and_update().filter(|target| target.ca_manager_ready);
+                let target = targets
+                    .borrow_and_update()
+                    .filter(|target| target.ca_manager_ready);
                 let step = async {
                     if let Some(target) = target {
                         self.wait_for(target).await;
@@ -180,11 +206,23 @@ impl RolloutWatcher {
                 );
             }
             if start.elapsed() >= REPORT_TIME && self.delaying.borrow().is_empty() {
-                tracing::warn!(count = names.len(), first, "gateways or proxies delay the CA rotation");
+                tracing::warn!(
+                    count = names.len(),
+                    first,
+                    "gateways or proxies delay the CA rotation"
+                );
             }
             let is_late = start.elapsed() >= REPORT_TIME;
-            send_if_changed(&self.delaying, if is_late { names } else { BTreeSet::new() });
-            sleep(if is_late { CHECK_INTERVAL } else { CHECK_INTERVAL / 20 }).await;
+            send_if_changed(
+                &self.delaying,
+                if is_late { names } else { BTreeSet::new() },
+            );
+            sleep(if is_late {
+                CHECK_INTERVAL
+            } else {
+                CHECK_INTERVAL / 20
+            })
+            .await;
         }
     }
 }

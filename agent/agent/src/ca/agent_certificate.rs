@@ -30,7 +30,11 @@ impl AgentCertificate {
     pub fn issue(issuer: Arc<dyn CertificateIssuer>) -> Result<Self, IssueError> {
         let id = cluster_agent_id(&issuer.trust_domain());
         let identity = SharedIdentity::new(issuer.issue_identity(&id)?);
-        Ok(Self { issuer, id, identity })
+        Ok(Self {
+            issuer,
+            id,
+            identity,
+        })
     }
 
     /// The current certificate and key; updated by renewals.
@@ -66,9 +70,16 @@ impl AgentCertificate {
 
     /// At least one second, and up to 10% less than the time until half of the lifetime.
     fn until_renewal(&self) -> Duration {
-        let at = self.identity.get().map_or(SystemTime::UNIX_EPOCH, |identity| identity.renew_at());
-        let remaining = at.duration_since(SystemTime::now()).unwrap_or(Duration::ZERO);
-        remaining.mul_f64(rand::rng().random_range(0.9..=1.0)).max(Duration::from_secs(1))
+        let at = self
+            .identity
+            .get()
+            .map_or(SystemTime::UNIX_EPOCH, |identity| identity.renew_at());
+        let remaining = at
+            .duration_since(SystemTime::now())
+            .unwrap_or(Duration::ZERO);
+        remaining
+            .mul_f64(rand::rng().random_range(0.9..=1.0))
+            .max(Duration::from_secs(1))
     }
 }
 
@@ -85,7 +96,11 @@ mod tests {
         let long = Lifetime::starting_at(SystemTime::now(), Duration::from_secs(100_000));
         let ca = Arc::new(DomainCa::create(&domain, long).unwrap());
         let bundle = Bundle::new(domain, vec![], 1, 1);
-        let trust = ClusterTrust { bundle, signing_ca: Arc::clone(&ca), rotation: None };
+        let trust = ClusterTrust {
+            bundle,
+            signing_ca: Arc::clone(&ca),
+            rotation: None,
+        };
         let (_sender, trust) = watch::channel(Arc::new(trust));
         let issuer = Arc::new(LocalCa::new(ca, Duration::from_secs(2)));
         let certificate = AgentCertificate::issue(issuer).unwrap();
@@ -95,7 +110,9 @@ mod tests {
         let (trigger, drain) = federation_kit::drain::channel();
         let task = tokio::spawn(certificate.run(trust, drain));
         let renewed = async || identity.get().filter(|now| now.chain() != first.chain());
-        federation_kit::testing::eventually(Duration::from_secs(60), renewed).await.unwrap();
+        federation_kit::testing::eventually(Duration::from_secs(60), renewed)
+            .await
+            .unwrap();
         trigger.drain(Duration::from_secs(60)).await;
         task.await.unwrap();
     }

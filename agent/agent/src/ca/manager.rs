@@ -71,11 +71,18 @@ impl CaManager {
         let current = match (current, source) {
             (Some(current), _) => current,
             (None, CaSource::Files { cert, key }) => {
-                let missing = || CaError::Incomplete { missing: cert.clone(), present: key.clone() };
-                let ca = CaPem::read(cert, key)?.ok_or_else(missing)?.parse(domain, cert)?;
+                let missing = || CaError::Incomplete {
+                    missing: cert.clone(),
+                    present: key.clone(),
+                };
+                let ca = CaPem::read(cert, key)?
+                    .ok_or_else(missing)?
+                    .parse(domain, cert)?;
                 CaSlot::Current.store(&data, ca)?
             }
-            (None, CaSource::SelfSigned) => CaSlot::Current.store(&data, store::create(&data, domain)?)?,
+            (None, CaSource::SelfSigned) => {
+                CaSlot::Current.store(&data, store::create(&data, domain)?)?
+            }
             (None, CaSource::Command(command)) => {
                 CaSlot::Current.store(&data, command.create_ca(domain).await?)?
             }
@@ -121,7 +128,10 @@ impl CaManager {
         }
         let result = match action {
             Action::None => Ok(()),
-            Action::ObtainNext => self.obtain_next().await.map(|next| self.rotation.next = Some(next)),
+            Action::ObtainNext => self
+                .obtain_next()
+                .await
+                .map(|next| self.rotation.next = Some(next)),
             Action::Finish(target) => {
                 let end = *self.retiring_since.get_or_insert_with(Instant::now) + HANDSHAKE_TIMEOUT;
                 let remaining = end.saturating_duration_since(Instant::now());
@@ -141,7 +151,11 @@ impl CaManager {
 
     /// Logs and publishes a problem when it changes.
     fn publish_problem(&self) {
-        let problem = self.action_problem.as_ref().or(self.files_problem.as_ref()).cloned();
+        let problem = self
+            .action_problem
+            .as_ref()
+            .or(self.files_problem.as_ref())
+            .cloned();
         if send_if_changed(&self.problem, problem.clone())
             && let Some(problem) = problem
         {
@@ -155,7 +169,9 @@ impl CaManager {
         let current = &self.rotation.current.ca;
         let CaSource::Files { cert, key } = &self.source else {
             let lifetime = current.lifetime();
-            let age = i64::try_from(unix_seconds()).unwrap_or(i64::MAX).saturating_sub(lifetime.not_before);
+            let age = i64::try_from(unix_seconds())
+                .unwrap_or(i64::MAX)
+                .saturating_sub(lifetime.not_before);
             return self.aborted.is_none()
                 && age >= lifetime.not_after.saturating_sub(lifetime.not_before) / 3 * 2;
         };
@@ -176,10 +192,16 @@ impl CaManager {
             return Ok(false);
         };
         let current = &self.rotation.current.ca;
-        let is_renewed =
-            |ca: &DomainCa| ca.id() == current.id() && ca.lifetime().not_after > current.lifetime().not_after;
+        let is_renewed = |ca: &DomainCa| {
+            ca.id() == current.id() && ca.lifetime().not_after > current.lifetime().not_after
+        };
         // `should_replace` reports invalid files.
-        let Some(renewed) = self.read_configured(cert, key).ok().flatten().filter(is_renewed) else {
+        let Some(renewed) = self
+            .read_configured(cert, key)
+            .ok()
+            .flatten()
+            .filter(is_renewed)
+        else {
             return Ok(false);
         };
         let _lock = self.data.lock_identity();
@@ -189,7 +211,9 @@ impl CaManager {
     }
 
     fn read_configured(&self, cert: &Path, key: &Path) -> Result<Option<DomainCa>, CaError> {
-        CaPem::read(cert, key)?.map(|pem| pem.parse(&self.domain, cert)).transpose()
+        CaPem::read(cert, key)?
+            .map(|pem| pem.parse(&self.domain, cert))
+            .transpose()
     }
 
     /// Obtains another CA from the source and stores it as the next one.
@@ -210,7 +234,9 @@ impl CaManager {
 
     /// Removes the CA that is no longer in use.
     fn finish(&mut self, target: RotationTarget) -> Result<(), CaError> {
-        let Some(next) = self.rotation.next.clone() else { return Ok(()) };
+        let Some(next) = self.rotation.next.clone() else {
+            return Ok(());
+        };
         let _lock = self.data.lock_identity();
         let remaining = match target {
             RotationTarget::New => store::promote(&self.data, &next)?,
@@ -227,7 +253,9 @@ impl CaManager {
 }
 
 fn unix_seconds() -> u64 {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs())
+    SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .map_or(0, |since| since.as_secs())
 }
 
 #[cfg(test)]

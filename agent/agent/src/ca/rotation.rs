@@ -49,15 +49,32 @@ pub enum Action {
 impl CaRotation {
     /// Starts with the CAs on disk.
     pub fn new(current: StoredCa, next: Option<StoredCa>) -> Self {
-        Self { current, next, retired: BTreeSet::new(), last_bundle: None }
+        Self {
+            current,
+            next,
+            retired: BTreeSet::new(),
+            last_bundle: None,
+        }
     }
 
     /// The next action. `replace`: the current CA should be replaced for a local reason.
     pub fn next_action(&self, progress: Option<Progress>, replace: bool) -> Action {
         match (progress, &self.next) {
-            (Some(Progress { step: Step::Requested, .. }), None) => Action::ObtainNext,
+            (
+                Some(Progress {
+                    step: Step::Requested,
+                    ..
+                }),
+                None,
+            ) => Action::ObtainNext,
             (None, None) if replace => Action::ObtainNext,
-            (Some(Progress { step: Step::Retiring, target }), Some(_)) => Action::Finish(target),
+            (
+                Some(Progress {
+                    step: Step::Retiring,
+                    target,
+                }),
+                Some(_),
+            ) => Action::Finish(target),
             _ => Action::None,
         }
     }
@@ -74,7 +91,11 @@ impl CaRotation {
     }
 
     fn ids(&self) -> BTreeSet<CaId> {
-        [Some(&self.current), self.next.as_ref()].into_iter().flatten().map(|stored| stored.ca.id()).collect()
+        [Some(&self.current), self.next.as_ref()]
+            .into_iter()
+            .flatten()
+            .map(|stored| stored.ca.id())
+            .collect()
     }
 
     /// Replaces the CAs by those that another replica has stored.
@@ -84,7 +105,9 @@ impl CaRotation {
 
     /// The CA that signs, and the other one. The next CA signs only after all clusters trust it.
     fn signer(&self, published: Option<&Bundle>) -> (&StoredCa, Option<&StoredCa>) {
-        let Some(next) = &self.next else { return (&self.current, None) };
+        let Some(next) = &self.next else {
+            return (&self.current, None);
+        };
         let is_trusted =
             |ca: &StoredCa| published.is_some_and(|bundle| bundle.authorities.contains(&ca.anchor));
         match published.and_then(|published| published.rotation) {
@@ -104,25 +127,41 @@ impl CaRotation {
     /// this even if neither the agent nor the federation remembers the previous sequence.
     pub fn trust(&mut self, published: Option<&Bundle>, now: u64) -> ClusterTrust {
         let progress = published.and_then(|published| published.rotation);
-        self.retired.extend(published.iter().flat_map(|published| &published.retired));
+        self.retired
+            .extend(published.iter().flat_map(|published| &published.retired));
         if let Some(published) = published
             && progress.is_some_and(|progress| progress.step == Step::Retiring)
             && self.next.is_none()
         {
             // The process that removed the other CA may have ended before it published that.
-            self.retired.extend(BundleSet::from_bundles([published]).0.ca_ids(&published.trust_domain));
+            self.retired.extend(
+                BundleSet::from_bundles([published])
+                    .0
+                    .ca_ids(&published.trust_domain),
+            );
         }
         let (signer, other) = self.signer(published);
-        let authorities: Vec<_> =
-            std::iter::once(signer).chain(other).map(|stored| stored.anchor.clone()).collect();
+        let authorities: Vec<_> = std::iter::once(signer)
+            .chain(other)
+            .map(|stored| stored.anchor.clone())
+            .collect();
         let domain = signer.ca.domain().clone();
         let ids = self.ids();
         let bundle = |sequence| Bundle {
             incoming: self.next.as_ref().map(|next| next.ca.id()),
-            retired: self.retired.difference(&ids).copied().take(MAX_RETIRED).collect(),
+            retired: self
+                .retired
+                .difference(&ids)
+                .copied()
+                .take(MAX_RETIRED)
+                .collect(),
             ..Bundle::new(domain.clone(), authorities.clone(), sequence, REFRESH_HINT)
         };
-        let last = self.last_bundle.iter().chain(published).max_by_key(|last| last.sequence);
+        let last = self
+            .last_bundle
+            .iter()
+            .chain(published)
+            .max_by_key(|last| last.sequence);
         let bundle = match last {
             Some(last) if is_unchanged(last, &bundle(last.sequence)) => bundle(last.sequence),
             Some(last) => bundle(now.max(last.sequence.saturating_add(1))),
@@ -130,17 +169,30 @@ impl CaRotation {
         };
         let signing_ca = Arc::clone(&signer.ca);
         self.last_bundle = Some(bundle.clone());
-        let is_incoming_known =
-            published.and_then(|published| published.incoming).is_none_or(|id| ids.contains(&id));
+        let is_incoming_known = published
+            .and_then(|published| published.incoming)
+            .is_none_or(|id| ids.contains(&id));
         let is_finished = progress.is_some_and(|progress| progress.step == Step::Retiring);
-        let rotation = if is_incoming_known || is_finished { progress } else { None };
-        ClusterTrust { bundle, signing_ca, rotation }
+        let rotation = if is_incoming_known || is_finished {
+            progress
+        } else {
+            None
+        };
+        ClusterTrust {
+            bundle,
+            signing_ca,
+            rotation,
+        }
     }
 }
 
 /// Compares without the fields that the servers set.
 fn is_unchanged(published: &Bundle, own: &Bundle) -> bool {
-    Bundle { rotation: None, revoked: BTreeSet::new(), ..published.clone() } == *own
+    Bundle {
+        rotation: None,
+        revoked: BTreeSet::new(),
+        ..published.clone()
+    } == *own
 }
 
 #[cfg(test)]

@@ -90,7 +90,8 @@ impl SigningCommand {
                 stderr,
             });
         }
-        DomainCa::from_signed_request(domain, &String::from_utf8_lossy(&output.stdout), key).map_err(unusable)
+        DomainCa::from_signed_request(domain, &String::from_utf8_lossy(&output.stdout), key)
+            .map_err(unusable)
     }
 
     async fn run(&self, domain: &TrustDomain, request: &str) -> io::Result<std::process::Output> {

@@ -122,7 +122,10 @@ impl CaPem {
     /// If the certificate or the key is not valid for `domain`.
     pub fn parse(&self, domain: &TrustDomain, path: &Path) -> Result<DomainCa, CaError> {
         let loaded = DomainCa::load(domain, &self.cert, &self.key);
-        loaded.map_err(|source| CaError::Trust { path: path.to_owned(), source })
+        loaded.map_err(|source| CaError::Trust {
+            path: path.to_owned(),
+            source,
+        })
     }
 }
 
@@ -142,15 +145,25 @@ impl CaSlot {
     /// If the files are incomplete or invalid.
     pub fn load(self, data: &DataDir, domain: &TrustDomain) -> Result<Option<StoredCa>, CaError> {
         let [cert, key, anchor] = self.files(data);
-        let Some(pem) = CaPem::read(&cert, &key)? else { return Ok(None) };
+        let Some(pem) = CaPem::read(&cert, &key)? else {
+            return Ok(None);
+        };
         let ca = Arc::new(pem.parse(domain, &cert)?);
-        let stored = read_text(&anchor)?.and_then(|text| read_certificates(&text).ok()?.into_iter().next());
+        let stored =
+            read_text(&anchor)?.and_then(|text| read_certificates(&text).ok()?.into_iter().next());
         // A damaged anchor, or the anchor of another CA or of an earlier certificate, is created again.
-        let is_current =
-            |anchor: &_| lifetime_of(anchor).is_ok_and(|own| own.not_after >= ca.lifetime().not_after);
+        let is_current = |anchor: &_| {
+            lifetime_of(anchor).is_ok_and(|own| own.not_after >= ca.lifetime().not_after)
+        };
         match stored.filter(|anchor| ca.matches_anchor(anchor) && is_current(anchor)) {
-            Some(anchor) => Ok(Some(StoredCa { ca, anchor: CaCertificate(anchor.to_vec()) })),
-            None => Ok(Some(StoredCa { anchor: create_anchor(&ca, &anchor)?, ca })),
+            Some(anchor) => Ok(Some(StoredCa {
+                ca,
+                anchor: CaCertificate(anchor.to_vec()),
+            })),
+            None => Ok(Some(StoredCa {
+                anchor: create_anchor(&ca, &anchor)?,
+                ca,
+            })),
         }
     }
 
@@ -165,7 +178,10 @@ impl CaSlot {
         files::write_atomic(&cert, ca.chain().to_pem().as_bytes(), 0o644)?;
         let anchor = create_anchor(&ca, &anchor)?;
         data.identity_changed();
-        Ok(StoredCa { ca: Arc::new(ca), anchor })
+        Ok(StoredCa {
+            ca: Arc::new(ca),
+            anchor,
+        })
     }
 
     /// Removes the files of this slot, the key last. Blocking.
@@ -201,7 +217,10 @@ pub fn promote(data: &DataDir, next: &StoredCa) -> Result<StoredCa, CaError> {
 ///
 /// # Errors
 /// If one of them is invalid, or the current CA is incomplete.
-pub fn load(data: &DataDir, domain: &TrustDomain) -> Result<(Option<StoredCa>, Option<StoredCa>), CaError> {
+pub fn load(
+    data: &DataDir,
+    domain: &TrustDomain,
+) -> Result<(Option<StoredCa>, Option<StoredCa>), CaError> {
     let next = match CaSlot::Next.load(data, domain) {
         Ok(next) => next,
         Err(CaError::Incomplete { .. }) => {
@@ -235,12 +254,22 @@ pub fn create(data: &DataDir, domain: &TrustDomain) -> Result<DomainCa, CaError>
 
 fn create_anchor(ca: &DomainCa, path: &Path) -> Result<CaCertificate, CaError> {
     let anchor = ca.anchor(SystemTime::now());
-    let anchor = anchor.map_err(|source| CaError::Trust { path: path.to_owned(), source })?;
+    let anchor = anchor.map_err(|source| CaError::Trust {
+        path: path.to_owned(),
+        source,
+    })?;
     files::write_atomic(path, write_certificates([&anchor]).as_bytes(), 0o644)?;
     Ok(CaCertificate(anchor.to_vec()))
 }
 
 fn read_text(path: &Path) -> Result<Option<Zeroizing<String>>, CaError> {
-    let Some(bytes) = read_if_present(path)? else { return Ok(None) };
-    text_of_file(bytes).map(Some).map_err(|source| CaError::Trust { path: path.to_owned(), source })
+    let Some(bytes) = read_if_present(path)? else {
+        return Ok(None);
+    };
+    text_of_file(bytes)
+        .map(Some)
+        .map_err(|source| CaError::Trust {
+            path: path.to_owned(),
+            source,
+        })
 }

@@ -50,7 +50,10 @@ impl FileWorkload {
             let wait = match self.write(&*issuer, &bundle) {
                 Ok(identity) => {
                     tracing::info!(id = %self.id, directory = %self.directory.display(), "wrote workload certificate");
-                    identity.renew_at().duration_since(SystemTime::now()).unwrap_or(RETRY_DELAY)
+                    identity
+                        .renew_at()
+                        .duration_since(SystemTime::now())
+                        .unwrap_or(RETRY_DELAY)
                 }
                 Err(error) => {
                     tracing::error!(id = %self.id, error = %chain(&error), "workload certificate not written, retrying");
@@ -66,7 +69,11 @@ impl FileWorkload {
     }
 
     /// Writes `cert.pem` last: a process that watches it finds the other files updated.
-    fn write(&self, issuer: &dyn CertificateIssuer, bundle: &Bundle) -> Result<Identity, WorkloadError> {
+    fn write(
+        &self,
+        issuer: &dyn CertificateIssuer,
+        bundle: &Bundle,
+    ) -> Result<Identity, WorkloadError> {
         let identity = issuer.issue_identity(&self.id)?;
         let (certificate, key) = identity.to_pem();
         let file = |name| self.directory.join(name);
@@ -81,7 +88,11 @@ impl FileWorkload {
 ///
 /// # Errors
 /// If the namespace or the service account has an invalid name.
-pub fn workload_id(domain: &TrustDomain, namespace: &str, account: &str) -> Result<SpiffeId, String> {
+pub fn workload_id(
+    domain: &TrustDomain,
+    namespace: &str,
+    account: &str,
+) -> Result<SpiffeId, String> {
     let namespace = namespace.parse().map_err(|error| format!("{error}"))?;
     SpiffeId::workload(domain, &namespace, account).map_err(|error| format!("{error}"))
 }
@@ -103,13 +114,23 @@ mod tests {
         let new_trust = || {
             let signing_ca = Arc::new(DomainCa::create(&domain, lifetime).unwrap());
             let bundle = Bundle::new(domain.clone(), vec![signing_ca.ca_certificate()], 1, 1);
-            Arc::new(ClusterTrust { bundle, signing_ca, rotation: None })
+            Arc::new(ClusterTrust {
+                bundle,
+                signing_ca,
+                rotation: None,
+            })
         };
         let first = new_trust();
         let (sender, receiver) = watch::channel(Arc::clone(&first));
-        let issuer = Arc::new(LocalCa::new(Arc::clone(&first.signing_ca), Duration::from_secs(3_600)));
+        let issuer = Arc::new(LocalCa::new(
+            Arc::clone(&first.signing_ca),
+            Duration::from_secs(3_600),
+        ));
         let id = workload_id(&domain, "demo", "echo").unwrap();
-        let workload = FileWorkload { id: id.clone(), directory: directory.path().to_owned() };
+        let workload = FileWorkload {
+            id: id.clone(),
+            directory: directory.path().to_owned(),
+        };
         let (trigger, drain) = federation_kit::drain::channel();
         let task = tokio::spawn(workload.maintain_files(Arc::clone(&issuer) as _, receiver, drain));
 
@@ -118,16 +139,24 @@ mod tests {
             let identity = Identity::from_pem(&read("cert.pem")?, &read("key.pem")?).ok()?;
             let (bundles, _) = BundleSet::from_bundles([&trust.bundle]);
             let verified = identity.verify(&bundles, UnixTime::now()).ok()?;
-            (verified.id == id && read("bundle.pem")? == bundle_to_pem(&trust.bundle)).then_some(verified)
+            (verified.id == id && read("bundle.pem")? == bundle_to_pem(&trust.bundle))
+                .then_some(verified)
         };
         let timeout = Duration::from_secs(60);
-        federation_kit::testing::eventually(timeout, async || issued_by(&first).await).await.unwrap();
-        let mode = std::fs::metadata(directory.path().join("key.pem")).unwrap().permissions().mode();
+        federation_kit::testing::eventually(timeout, async || issued_by(&first).await)
+            .await
+            .unwrap();
+        let mode = std::fs::metadata(directory.path().join("key.pem"))
+            .unwrap()
+            .permissions()
+            .mode();
         assert_eq!(mode & 0o777, 0o600);
         let second = new_trust();
         issuer.replace_ca(Arc::clone(&second.signing_ca));
         sender.send_replace(Arc::clone(&second));
-        federation_kit::testing::eventually(timeout, async || issued_by(&second).await).await.unwrap();
+        federation_kit::testing::eventually(timeout, async || issued_by(&second).await)
+            .await
+            .unwrap();
         trigger.drain(Duration::from_secs(60)).await;
         task.await.unwrap();
     }

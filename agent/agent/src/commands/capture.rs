@@ -40,7 +40,11 @@ pub(super) async fn run(args: CaptureArgs) -> ExitCode {
 }
 
 async fn execute(
-    CaptureArgs { node, self_test, log }: CaptureArgs,
+    CaptureArgs {
+        node,
+        self_test,
+        log,
+    }: CaptureArgs,
 ) -> Result<(), Box<dyn std::error::Error>> {
     if self_test {
         return Ok(node_capture::self_test()?);

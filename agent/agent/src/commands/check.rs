@@ -47,10 +47,16 @@ pub(super) async fn run(args: &CheckArgs) -> ExitCode {
             return ExitCode::from(UNKNOWN);
         }
     };
-    report.step("configuration", true, format!("{} is valid", args.config.display()));
+    report.step(
+        "configuration",
+        true,
+        format!("{} is valid", args.config.display()),
+    );
     if let Some(kubernetes) = config.kubernetes() {
-        let options =
-            ClientOptions { kubeconfig: kubernetes.kubeconfig.clone(), context: kubernetes.context.clone() };
+        let options = ClientOptions {
+            kubeconfig: kubernetes.kubeconfig.clone(),
+            context: kubernetes.context.clone(),
+        };
         let client = match connect(&options).await {
             Ok(client) => client,
             Err(error) => {
@@ -73,5 +79,9 @@ pub(super) async fn run(args: &CheckArgs) -> ExitCode {
     }
     steps::ca(&config, &mut report);
     steps::servers(&config, &mut report).await;
-    if report.is_ok() { ExitCode::SUCCESS } else { ExitCode::from(PROBLEMS) }
+    if report.is_ok() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::from(PROBLEMS)
+    }
 }

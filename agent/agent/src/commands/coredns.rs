@@ -91,10 +91,20 @@ pub(super) async fn run(args: &CoreDnsArgs) -> ExitCode {
 }
 
 async fn execute(args: &CoreDnsArgs) -> anyhow::Result<String> {
-    let restart = if args.restart { RestartPolicy::Always } else { RestartPolicy::IfNeeded };
+    let restart = if args.restart {
+        RestartPolicy::Always
+    } else {
+        RestartPolicy::IfNeeded
+    };
     Ok(match &args.action {
         Action::Print { backend, bind } => {
-            let (dns, listen) = (dns_address(args).await?, Listen { port: 53, bind: bind.join(" ") });
+            let (dns, listen) = (
+                dns_address(args).await?,
+                Listen {
+                    port: 53,
+                    bind: bind.join(" "),
+                },
+            );
             match backend {
                 Backend::Corefile => coredns::stub_zone(dns, &listen),
                 Backend::CorednsCustom => coredns::custom_patch(dns, &listen),
@@ -106,7 +116,10 @@ async fn execute(args: &CoreDnsArgs) -> anyhow::Result<String> {
         }
         Action::Apply => {
             let dns = dns_address(args).await?;
-            format!("{}\n", coredns::apply(&client(args).await?, dns, restart).await?)
+            format!(
+                "{}\n",
+                coredns::apply(&client(args).await?, dns, restart).await?
+            )
         }
         Action::Remove => match coredns::remove(&client(args).await?, restart).await {
             // The block can belong to another product, so it must not stop an uninstallation.
@@ -118,7 +131,8 @@ async fn execute(args: &CoreDnsArgs) -> anyhow::Result<String> {
 
 /// An empty input is an error: values with only the stub zone would stop all other names from resolving.
 fn read_corefile() -> anyhow::Result<String> {
-    let corefile = std::io::read_to_string(std::io::stdin()).context("cannot read standard input")?;
+    let corefile =
+        std::io::read_to_string(std::io::stdin()).context("cannot read standard input")?;
     ensure!(
         !corefile.trim().is_empty(),
         "standard input is empty; pass the output of `kubectl -n kube-system get configmap coredns -o \
@@ -131,11 +145,18 @@ async fn client(args: &CoreDnsArgs) -> anyhow::Result<Client> {
     let options = match &args.config {
         Some(file) => {
             let config = Config::load(file)?;
-            let kubernetes =
-                config.kubernetes().context("the configuration has no table [source.kubernetes]")?;
-            ClientOptions { kubeconfig: kubernetes.kubeconfig.clone(), context: kubernetes.context.clone() }
+            let kubernetes = config
+                .kubernetes()
+                .context("the configuration has no table [source.kubernetes]")?;
+            ClientOptions {
+                kubeconfig: kubernetes.kubeconfig.clone(),
+                context: kubernetes.context.clone(),
+            }
         }
-        None => ClientOptions { kubeconfig: args.kubeconfig.clone(), context: args.context.clone() },
+        None => ClientOptions {
+            kubeconfig: args.kubeconfig.clone(),
+            context: args.context.clone(),
+        },
     };
     Ok(connect(&options).await?)
 }
@@ -148,11 +169,14 @@ async fn dns_address(args: &CoreDnsArgs) -> anyhow::Result<IpAddr> {
         (Some(service), _) => service.clone(),
         (None, Some(file)) => {
             let config = Config::load(file)?;
-            let kubernetes =
-                config.kubernetes().context("the configuration has no table [source.kubernetes]")?;
+            let kubernetes = config
+                .kubernetes()
+                .context("the configuration has no table [source.kubernetes]")?;
             kubernetes.dns_service.clone()
         }
-        (None, None) => bail!("give --config FILE, --dns-service NAMESPACE/NAME or --dns-address IP"),
+        (None, None) => {
+            bail!("give --config FILE, --dns-service NAMESPACE/NAME or --dns-address IP")
+        }
     };
     Ok(coredns::service_address(&client(args).await?, &service).await?)
 }

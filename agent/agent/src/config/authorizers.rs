@@ -74,8 +74,14 @@ pub(super) fn parse(
         if let Err(error) = agent_objects::check_headers(&raw.added_headers) {
             problems.add(&format!("{key}.added_headers"), error);
         }
-        if raw.status_on_failure.is_some_and(|status| !Authorizer::is_known_status(status)) {
-            problems.add(&format!("{key}.status_on_failure"), "is not an HTTP status that Envoy knows");
+        if raw
+            .status_on_failure
+            .is_some_and(|status| !Authorizer::is_known_status(status))
+        {
+            problems.add(
+                &format!("{key}.status_on_failure"),
+                "is not an HTTP status that Envoy knows",
+            );
         }
         let protocol = match raw.protocol {
             RawAuthorizerProtocol::Grpc => AuthorizerProtocol::Grpc,
@@ -99,7 +105,11 @@ pub(super) fn parse(
             timeout,
             allows_on_failure: raw.allow_on_failure,
             status_on_failure: raw.status_on_failure,
-            body: raw.max_body_bytes.map(|max_bytes| AuthorizerBody { max_bytes, allows_partial, is_raw }),
+            body: raw.max_body_bytes.map(|max_bytes| AuthorizerBody {
+                max_bytes,
+                allows_partial,
+                is_raw,
+            }),
             clears_route_cache: raw.clear_route_cache,
         };
         Some((name, authorizer))

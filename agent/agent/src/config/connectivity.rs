@@ -60,8 +60,13 @@ pub struct ConnectivityConfig {
 }
 
 impl RawConnectivity {
-    pub(super) fn check(self, problems: &mut Problems, is_on_kubernetes: bool) -> ConnectivityConfig {
-        let accepts_reverse_sessions = self.internal_port.is_some() || !self.internal_gateways.is_empty();
+    pub(super) fn check(
+        self,
+        problems: &mut Problems,
+        is_on_kubernetes: bool,
+    ) -> ConnectivityConfig {
+        let accepts_reverse_sessions =
+            self.internal_port.is_some() || !self.internal_gateways.is_empty();
         if self.internal_port.is_some() && !is_on_kubernetes {
             problems.add(
                 "connectivity.internal_port",
@@ -69,7 +74,10 @@ impl RawConnectivity {
             );
         }
         if self.relay && !accepts_reverse_sessions {
-            problems.add("connectivity.relay", "requires internal_port or internal_gateways");
+            problems.add(
+                "connectivity.relay",
+                "requires internal_port or internal_gateways",
+            );
         }
         if self.relay && !self.inbound {
             problems.add("connectivity.relay", "requires inbound connections");
@@ -77,39 +85,76 @@ impl RawConnectivity {
         if self.relays.len() > MAX_RELAYS {
             problems.add(
                 "connectivity.relays",
-                format!("{} given, at most {MAX_RELAYS} are allowed", self.relays.len()),
+                format!(
+                    "{} given, at most {MAX_RELAYS} are allowed",
+                    self.relays.len()
+                ),
             );
         }
-        let private = addresses(problems, "connectivity.private_gateways", &self.private_gateways);
+        let private = addresses(
+            problems,
+            "connectivity.private_gateways",
+            &self.private_gateways,
+        );
         let published = Connectivity {
             no_inbound: !self.inbound,
             accepts_reverse_sessions,
             is_relay: self.relay,
-            relays: self.relays.iter().filter_map(|id| problems.parse("connectivity.relays", id)).collect(),
+            relays: self
+                .relays
+                .iter()
+                .filter_map(|id| problems.parse("connectivity.relays", id))
+                .collect(),
             private_gateways: private
                 .into_iter()
-                .map(|address| Gateway { address, zone: None, weight: 1 })
+                .map(|address| Gateway {
+                    address,
+                    zone: None,
+                    weight: 1,
+                })
                 .collect(),
         };
         // Some platforms set the variables in all pods, also where other clusters are reachable only without the proxy.
         let http_proxy = if self.http_proxy.unwrap_or(!self.inbound) {
-            problems.take("connectivity.http_proxy", HttpProxy::from_env()).flatten()
+            problems
+                .take("connectivity.http_proxy", HttpProxy::from_env())
+                .flatten()
         } else {
             None
         };
-        let internal_gateways =
-            addresses(problems, "connectivity.internal_gateways", &self.internal_gateways);
-        ConnectivityConfig { published, internal_port: self.internal_port, internal_gateways, http_proxy }
+        let internal_gateways = addresses(
+            problems,
+            "connectivity.internal_gateways",
+            &self.internal_gateways,
+        );
+        ConnectivityConfig {
+            published,
+            internal_port: self.internal_port,
+            internal_gateways,
+            http_proxy,
+        }
     }
 }
 
 fn addresses(problems: &mut Problems, key: &str, given: &[String]) -> BTreeSet<SocketAddr> {
     if given.len() > MAX_GATEWAYS {
-        problems.add(key, format!("{} given, at most {MAX_GATEWAYS} are allowed", given.len()));
+        problems.add(
+            key,
+            format!("{} given, at most {MAX_GATEWAYS} are allowed", given.len()),
+        );
     }
-    let all: BTreeSet<SocketAddr> = given.iter().filter_map(|text| problems.parse(key, text)).collect();
-    for address in all.iter().filter(|address| address.port() == 0 || address.ip().is_unspecified()) {
-        problems.add(key, format!("{address} is not an address that clients can connect to"));
+    let all: BTreeSet<SocketAddr> = given
+        .iter()
+        .filter_map(|text| problems.parse(key, text))
+        .collect();
+    for address in all
+        .iter()
+        .filter(|address| address.port() == 0 || address.ip().is_unspecified())
+    {
+        problems.add(
+            key,
+            format!("{address} is not an address that clients can connect to"),
+        );
     }
     all
 }

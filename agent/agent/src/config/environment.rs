@@ -23,8 +23,16 @@ pub struct InvalidPodIps(String);
 impl Environment {
     /// Reads the variables of this process. Empty variables are ignored.
     pub fn from_process() -> Self {
-        let read = |name| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
-        Self { pod_ips: read("POD_IPS"), pod_namespace: read("POD_NAMESPACE"), pod_name: read("POD_NAME") }
+        let read = |name| {
+            std::env::var(name)
+                .ok()
+                .filter(|value| !value.trim().is_empty())
+        };
+        Self {
+            pod_ips: read("POD_IPS"),
+            pod_namespace: read("POD_NAMESPACE"),
+            pod_name: read("POD_NAME"),
+        }
     }
 
     /// The IP families of the pod, the primary one first; empty if `POD_IPS` is not set.
@@ -33,7 +41,12 @@ impl Environment {
     /// If `POD_IPS` contains an invalid address.
     pub fn families(&self) -> Result<Vec<IpFamily>, InvalidPodIps> {
         let mut families = Vec::new();
-        for text in self.pod_ips.iter().flat_map(|ips| ips.split(',')).map(str::trim) {
+        for text in self
+            .pod_ips
+            .iter()
+            .flat_map(|ips| ips.split(','))
+            .map(str::trim)
+        {
             let address: IpAddr = text.parse().map_err(|_| InvalidPodIps(text.to_owned()))?;
             let family = IpFamily::of(address);
             if !families.contains(&family) {

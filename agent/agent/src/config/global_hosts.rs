@@ -34,10 +34,14 @@ pub(super) struct RawGlobalHosts {
 
 impl RawGlobalDns {
     pub(super) fn check(self, problems: &mut Problems) -> AuthoritativeOptions {
-        let listen = self.listen.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, 15_054).into());
+        let listen = self
+            .listen
+            .unwrap_or_else(|| (Ipv4Addr::LOCALHOST, 15_054).into());
         let mut options = AuthoritativeOptions::new(vec![listen], self.zone, self.name_servers);
         options.ttl_seconds = self.ttl_seconds.unwrap_or(options.ttl_seconds);
-        options.responses_per_second = self.responses_per_second.unwrap_or(options.responses_per_second);
+        options.responses_per_second = self
+            .responses_per_second
+            .unwrap_or(options.responses_per_second);
         problems.take("global_dns", options.validate());
         options
     }
@@ -46,8 +50,14 @@ impl RawGlobalDns {
 impl RawGlobalHosts {
     pub(super) fn check(self, problems: &mut Problems, is_from_files: bool) -> GlobalHostSettings {
         let namespaces = (self.namespaces != ["*"]).then(|| {
-            self.namespaces.iter().filter_map(|it| problems.parse("global_hosts.namespaces", it)).collect()
+            self.namespaces
+                .iter()
+                .filter_map(|it| problems.parse("global_hosts.namespaces", it))
+                .collect()
         });
-        GlobalHostSettings { namespaces, is_from_files }
+        GlobalHostSettings {
+            namespaces,
+            is_from_files,
+        }
     }
 }

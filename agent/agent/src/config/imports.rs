@@ -27,7 +27,11 @@ enum Addresses {
 
 impl Default for ImportsConfig {
     fn default() -> Self {
-        Self { addresses: Addresses::Vip, keep_vips: true, direct: false }
+        Self {
+            addresses: Addresses::Vip,
+            keep_vips: true,
+            direct: false,
+        }
     }
 }
 
@@ -37,7 +41,9 @@ impl ImportsConfig {
         match self.addresses {
             Addresses::Vip => AddressMode::Vip,
             Addresses::Auto if !defaults_to_cluster_ips => AddressMode::Vip,
-            Addresses::Auto | Addresses::ClusterIp => AddressMode::ClusterIp { keep_vips: self.keep_vips },
+            Addresses::Auto | Addresses::ClusterIp => AddressMode::ClusterIp {
+                keep_vips: self.keep_vips,
+            },
         }
     }
 }

@@ -76,9 +76,18 @@ pub struct ControlConfig {
 impl KubernetesConfig {
     /// The settings for the translation of resources.
     pub fn mesh_settings(&self) -> MeshSettings {
-        let added = self.sidecars.iter().flat_map(|sidecars| &sidecars.root_namespaces);
-        let root: RootNamespaces = [&self.namespace].into_iter().chain(added).cloned().collect();
-        let Some(sidecars) = self.sidecars.clone() else { return root.into() };
+        let added = self
+            .sidecars
+            .iter()
+            .flat_map(|sidecars| &sidecars.root_namespaces);
+        let root: RootNamespaces = [&self.namespace]
+            .into_iter()
+            .chain(added)
+            .cloned()
+            .collect();
+        let Some(sidecars) = self.sidecars.clone() else {
+            return root.into();
+        };
         MeshSettings {
             root,
             ingress_namespace: sidecars.ingress.is_some().then(|| self.namespace.clone()),
@@ -127,7 +136,10 @@ impl FromStr for AccountName {
         if !is_object_name(name) {
             return Err(invalid());
         }
-        Ok(Self { namespace, name: name.to_owned() })
+        Ok(Self {
+            namespace,
+            name: name.to_owned(),
+        })
     }
 }
 
@@ -139,10 +151,12 @@ impl fmt::Display for AccountName {
 
 /// Whether the text is a DNS subdomain (RFC 1123), as required for the names of most objects.
 fn is_object_name(text: &str) -> bool {
-    let is_edge =
-        |byte: Option<u8>| byte.is_some_and(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
-    let is_inner =
-        |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'.');
+    let is_edge = |byte: Option<u8>| {
+        byte.is_some_and(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
+    };
+    let is_inner = |byte: u8| {
+        byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'.')
+    };
     text.len() <= 253
         && text.bytes().all(is_inner)
         && is_edge(text.bytes().next())
@@ -208,7 +222,11 @@ pub(super) fn parse(
     problems: &mut Problems,
 ) -> Option<KubernetesConfig> {
     let pod_namespace = environment.pod_namespace.as_deref();
-    let namespace = raw.namespace.as_deref().or(pod_namespace).unwrap_or(NAMESPACE);
+    let namespace = raw
+        .namespace
+        .as_deref()
+        .or(pod_namespace)
+        .unwrap_or(NAMESPACE);
     let namespace: Option<Namespace> = problems.parse("source.kubernetes.namespace", namespace);
     let service = raw.gateway_service.as_deref().unwrap_or("isthmus-gateway");
     let service = problems.parse("source.kubernetes.gateway_service", service);
@@ -216,7 +234,9 @@ pub(super) fn parse(
     let egress_ports: Option<Option<PortRange>> =
         problems.parse_some("gateway.egress_ports", ports.as_deref());
     if let Some(Some(range)) = egress_ports
-        && (1..LOWEST_PORT).filter_map(NonZeroU16::new).any(|port| range.contains(port))
+        && (1..LOWEST_PORT)
+            .filter_map(NonZeroU16::new)
+            .any(|port| range.contains(port))
     {
         problems.add(
             "gateway.egress_ports",
@@ -231,8 +251,14 @@ pub(super) fn parse(
     Some(KubernetesConfig {
         kubeconfig: raw.kubeconfig,
         context: raw.context,
-        gateway_service: ServiceId { namespace: namespace.clone(), name: service? },
-        dns_service: ServiceId { namespace: namespace.clone(), name: DNS_SERVICE.parse().ok()? },
+        gateway_service: ServiceId {
+            namespace: namespace.clone(),
+            name: service?,
+        },
+        dns_service: ServiceId {
+            namespace: namespace.clone(),
+            name: DNS_SERVICE.parse().ok()?,
+        },
         namespace,
         write: raw.write,
         imports: raw.imports,
@@ -264,14 +290,21 @@ fn parse_control(
     };
     if accounts.is_empty() || accounts.len() > MAX_ACCOUNTS {
         let count = accounts.len();
-        problems.add("control.gateway_accounts", format!("{count} given, 1 to {MAX_ACCOUNTS} are allowed"));
+        problems.add(
+            "control.gateway_accounts",
+            format!("{count} given, 1 to {MAX_ACCOUNTS} are allowed"),
+        );
     }
-    let parsed: Vec<Option<AccountName>> =
-        accounts.iter().map(|text| problems.parse("control.gateway_accounts", text)).collect();
+    let parsed: Vec<Option<AccountName>> = accounts
+        .iter()
+        .map(|text| problems.parse("control.gateway_accounts", text))
+        .collect();
     let ca_config_map = raw.ca_config_map.unwrap_or_else(|| "isthmus-ca".to_owned());
     if !is_object_name(&ca_config_map) {
-        problems
-            .add("control.ca_config_map", format!("`{ca_config_map}` is not a valid name of a ConfigMap"));
+        problems.add(
+            "control.ca_config_map",
+            format!("`{ca_config_map}` is not a valid name of a ConfigMap"),
+        );
     }
     Some(ControlConfig {
         listen: listen?,

@@ -178,14 +178,23 @@ struct RawWorkload {
 }
 
 impl Raw {
-    pub(super) fn validate(self, text: &str, environment: &Environment) -> Result<Config, Vec<String>> {
+    pub(super) fn validate(
+        self,
+        text: &str,
+        environment: &Environment,
+    ) -> Result<Config, Vec<String>> {
         let mut problems = Problems::default();
         let config = self.parse(text, environment, &mut problems);
         problems.finish(config)
     }
 
     /// Returns `None` only if there is a problem. Checks all values before it returns.
-    fn parse(self, text: &str, environment: &Environment, problems: &mut Problems) -> Option<Config> {
+    fn parse(
+        self,
+        text: &str,
+        environment: &Environment,
+        problems: &mut Problems,
+    ) -> Option<Config> {
         let cluster = problems.parse("cluster", &self.cluster);
         let clusterset = problems.parse("clusterset", &self.clusterset);
         let network = problems.parse("network", self.network.as_deref().unwrap_or(&self.cluster));
@@ -195,12 +204,22 @@ impl Raw {
             problems.parse_some("trust_domain", self.trust_domain.as_deref());
         let servers = problems.take("join.servers", Servers::new(self.join.servers));
         let servers = servers.and_then(|servers| {
-            problems.take("join.server_overrides", servers.with_overrides(self.join.server_overrides))
+            problems.take(
+                "join.server_overrides",
+                servers.with_overrides(self.join.server_overrides),
+            )
         });
-        let default_local = format!("unix:{}", values::absolute(&self.data_dir).join("agent.sock").display());
+        let default_local = format!(
+            "unix:{}",
+            values::absolute(&self.data_dir)
+                .join("agent.sock")
+                .display()
+        );
         let local = self.local.listen.unwrap_or(default_local);
         let local = problems.parse("local.listen", &local);
-        let (dns_listen, upstream) = self.dns.map_or((None, vec![]), |dns| (dns.listen, dns.upstream));
+        let (dns_listen, upstream) = self
+            .dns
+            .map_or((None, vec![]), |dns| (dns.listen, dns.upstream));
         let dns = values::listen(problems, "dns.listen", dns_listen.as_deref(), 15_053);
         let dns_upstream = values::upstreams(problems, &upstream);
         let http = values::listen(
@@ -210,7 +229,9 @@ impl Raw {
             15_014,
         );
         let (gateways, named_gateways) = values::gateways(problems, &self.gateways);
-        let connectivity = self.connectivity.check(problems, self.source.kubernetes.is_some());
+        let connectivity = self
+            .connectivity
+            .check(problems, self.source.kubernetes.is_some());
         let is_from_files = self.source.kubernetes.is_none();
         let global_dns = self.global_dns.map(|raw| raw.check(problems));
         let global_hosts = self.global_hosts.check(problems, is_from_files);
@@ -219,8 +240,12 @@ impl Raw {
         }
         let families = values::families(problems, self.ip_families, environment);
         let vip_view = values::vip_view(problems, self.vip_view, &families);
-        let mut source =
-            values::source(problems, self.source, (self.control, self.gateway, self.sidecars), environment);
+        let mut source = values::source(
+            problems,
+            self.source,
+            (self.control, self.gateway, self.sidecars),
+            environment,
+        );
         match (self.replicas, &mut source) {
             (Some(raw), Some(SourceConfig::Kubernetes(config))) => {
                 config.replica = replicas::parse(raw, environment, problems)
@@ -237,7 +262,10 @@ impl Raw {
         }?;
         if trust_domain == clusterset {
             // Otherwise the CA of this cluster could issue certificates for federation servers.
-            problems.add("trust_domain", "must differ from the domain of the clusterset");
+            problems.add(
+                "trust_domain",
+                "must differ from the domain of the clusterset",
+            );
         }
         let workloads = values::workloads(problems, &trust_domain, self.workloads);
         if self.local.mesh

@@ -132,8 +132,14 @@ pub(super) struct RawSidecars {
 /// Parses the table.
 pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<SidecarConfig> {
     let proxy = ("sidecars.proxy_image", &raw.proxy_image);
-    let capture = raw.capture_image.as_ref().map(|image| ("sidecars.capture_image", image));
-    let ambient = raw.ambient.as_ref().map(|ambient| ("sidecars.ambient.image", &ambient.image));
+    let capture = raw
+        .capture_image
+        .as_ref()
+        .map(|image| ("sidecars.capture_image", image));
+    let ambient = raw
+        .ambient
+        .as_ref()
+        .map(|ambient| ("sidecars.ambient.image", &ambient.image));
     for (key, image) in std::iter::once(proxy).chain(capture).chain(ambient) {
         if image.is_empty() || image.contains(char::is_whitespace) {
             problems.add(key, format!("{image:?} is not the name of an image"));
@@ -144,7 +150,9 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         Some(text) => problems.parse("sidecars.webhook", &text),
     };
     let authorizers = authorizers::parse(raw.authorizers, problems);
-    let telemetry = raw.telemetry.map(|raw| telemetry::parse(raw, problems).into());
+    let telemetry = raw
+        .telemetry
+        .map(|raw| telemetry::parse(raw, problems).into());
     Some(SidecarConfig {
         proxy_image: raw.proxy_image,
         capture_image: raw.capture_image,
@@ -158,7 +166,11 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         root_namespaces: raw
             .root_namespaces
             .into_iter()
-            .chain(if raw.semantics.is_istio() { ISTIO_ROOT.parse().ok() } else { None })
+            .chain(if raw.semantics.is_istio() {
+                ISTIO_ROOT.parse().ok()
+            } else {
+                None
+            })
             .collect(),
         authorizers: authorizers.into(),
         semantics: raw.semantics,
@@ -166,7 +178,9 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         trust_domain_aliases: raw.trust_domain_aliases,
         envoy_filter_namespaces: raw.envoy_filter_namespaces,
         cluster_local_failover: raw.cluster_local_failover,
-        node_namespace: raw.node_namespace.or_else(|| DEFAULT_NODE_NAMESPACE.parse().ok())?,
+        node_namespace: raw
+            .node_namespace
+            .or_else(|| DEFAULT_NODE_NAMESPACE.parse().ok())?,
         ambient: raw.ambient,
         telemetry,
     })

@@ -43,12 +43,23 @@ enum RawProviderProtocol {
 }
 
 pub(super) fn parse(raw: RawTelemetry, problems: &mut Problems) -> Providers {
-    let mut providers = Providers { defaults: raw.default_providers, ..Providers::default() };
+    let mut providers = Providers {
+        defaults: raw.default_providers,
+        ..Providers::default()
+    };
     for (name, provider) in raw.providers {
         let key = format!("sidecars.telemetry.providers.{name}");
-        providers.by_name.extend(provider.parse(&key, problems).map(|provider| (name, provider)));
+        providers.by_name.extend(
+            provider
+                .parse(&key, problems)
+                .map(|provider| (name, provider)),
+        );
     }
-    let DefaultProviders { metrics, access_logging, tracing } = &providers.defaults;
+    let DefaultProviders {
+        metrics,
+        access_logging,
+        tracing,
+    } = &providers.defaults;
     let key = |kind| format!("sidecars.telemetry.default_providers.{kind}");
     let mut check = |kind, names: &[String], exists: &dyn Fn(&str) -> bool| {
         for name in names.iter().filter(|name| !exists(name)) {
@@ -59,8 +70,12 @@ pub(super) fn parse(raw: RawTelemetry, problems: &mut Problems) -> Providers {
         }
     };
     check("metrics", metrics, &|name| name == PROMETHEUS);
-    check("access_logging", access_logging, &|name| providers.for_logs(name).is_some());
-    check("tracing", tracing, &|name| providers.for_traces(name).is_some());
+    check("access_logging", access_logging, &|name| {
+        providers.for_logs(name).is_some()
+    });
+    check("tracing", tracing, &|name| {
+        providers.for_traces(name).is_some()
+    });
     if tracing.len() > 1 {
         problems.add(&key("tracing"), "has more than one provider");
     }
@@ -70,24 +85,37 @@ pub(super) fn parse(raw: RawTelemetry, problems: &mut Problems) -> Providers {
 impl RawProvider {
     fn parse(self, key: &str, problems: &mut Problems) -> Option<Provider> {
         let format = match (self.protocol, self.text, self.fields) {
-            (RawProviderProtocol::Zipkin, Some(_), _) | (RawProviderProtocol::Zipkin, _, Some(_)) => {
+            (RawProviderProtocol::Zipkin, Some(_), _)
+            | (RawProviderProtocol::Zipkin, _, Some(_)) => {
                 Err("has a log format, but zipkin takes only traces")
             }
             (_, Some(_), Some(_)) => Err("has both text and fields"),
             (_, None, fields) => Ok(LogFormat::Fields(fields.unwrap_or_default())),
             (_, text, None) => Ok(LogFormat::Text(text)),
         };
-        let service = self.service.map(|service| problems.parse(&format!("{key}.service"), &service));
+        let service = self
+            .service
+            .map(|service| problems.parse(&format!("{key}.service"), &service));
         let provider = match (self.protocol, service) {
             (RawProviderProtocol::Stdout, None) => format.map(Provider::Stdout),
-            (RawProviderProtocol::Stdout, Some(_)) => Err("has a service, which stdout does not use"),
+            (RawProviderProtocol::Stdout, Some(_)) => {
+                Err("has a service, which stdout does not use")
+            }
             (_, None) => Err("needs a service, such as observability/collector:4317"),
-            (RawProviderProtocol::Zipkin, Some(service)) => format.and(Ok(Provider::Zipkin(service?))),
+            (RawProviderProtocol::Zipkin, Some(service)) => {
+                format.and(Ok(Provider::Zipkin(service?)))
+            }
             (protocol, Some(service)) => {
                 let is_grpc = matches!(protocol, RawProviderProtocol::OtlpGrpc);
-                let protocol =
-                    if is_grpc { CollectorProtocol::OtlpGrpc } else { CollectorProtocol::OtlpHttp };
-                let collector = Collector { service: service?, protocol };
+                let protocol = if is_grpc {
+                    CollectorProtocol::OtlpGrpc
+                } else {
+                    CollectorProtocol::OtlpHttp
+                };
+                let collector = Collector {
+                    service: service?,
+                    protocol,
+                };
                 format.map(|format| Provider::Otlp(collector, format))
             }
         };
@@ -112,11 +140,26 @@ mod tests {
         let provider = |provider| json!({ "providers": { "a": provider } });
         for (table, expected) in [
             (provider(json!({ "protocol": "zipkin" })), "needs a service"),
-            (provider(json!({ "protocol": "stdout", "service": "a/b:1" })), "stdout does not use"),
-            (provider(json!({ "protocol": "stdout", "text": "", "fields": {} })), "both text and fields"),
-            (provider(json!({ "protocol": "zipkin", "service": "a/b:1", "text": "" })), "takes only traces"),
-            (provider(json!({ "protocol": "otlp-grpc", "service": "b:1" })), "providers.a.service"),
-            (json!({ "default_providers": { "tracing": ["envoy"] } }), "is not a provider of this kind"),
+            (
+                provider(json!({ "protocol": "stdout", "service": "a/b:1" })),
+                "stdout does not use",
+            ),
+            (
+                provider(json!({ "protocol": "stdout", "text": "", "fields": {} })),
+                "both text and fields",
+            ),
+            (
+                provider(json!({ "protocol": "zipkin", "service": "a/b:1", "text": "" })),
+                "takes only traces",
+            ),
+            (
+                provider(json!({ "protocol": "otlp-grpc", "service": "b:1" })),
+                "providers.a.service",
+            ),
+            (
+                json!({ "default_providers": { "tracing": ["envoy"] } }),
+                "is not a provider of this kind",
+            ),
         ] {
             assert!(problems(table.clone()).contains(expected), "{table}");
         }

@@ -10,7 +10,9 @@ source.files = '/etc/isthmus'
 ";
 
 fn problems(text: &str) -> String {
-    Config::parse(Path::new("agent.toml"), text).unwrap_err().to_string()
+    Config::parse(Path::new("agent.toml"), text)
+        .unwrap_err()
+        .to_string()
 }
 
 #[test]
@@ -26,37 +28,70 @@ fn minimal_configuration_gets_defaults() {
 
 #[test]
 fn global_dns_and_its_namespaces_are_validated() {
-    let dns = "global_dns.zone = 'global.example.com'\nglobal_dns.name_servers = ['ns.example.com']\n";
-    let parse = |more: &str| Config::parse(Path::new("agent.toml"), &format!("{MINIMAL}{more}")).unwrap();
-    assert_eq!(parse(dns).global_dns.unwrap().listen, ["127.0.0.1:15054".parse().unwrap()]);
-    assert_eq!(parse(dns).global_hosts.namespaces, Some([].into()), "no namespace may publish by default");
+    let dns =
+        "global_dns.zone = 'global.example.com'\nglobal_dns.name_servers = ['ns.example.com']\n";
+    let parse =
+        |more: &str| Config::parse(Path::new("agent.toml"), &format!("{MINIMAL}{more}")).unwrap();
+    assert_eq!(
+        parse(dns).global_dns.unwrap().listen,
+        ["127.0.0.1:15054".parse().unwrap()]
+    );
+    assert_eq!(
+        parse(dns).global_hosts.namespaces,
+        Some([].into()),
+        "no namespace may publish by default"
+    );
     for (list, expected) in [("['*']", None), ("[]", Some(0)), ("['edge']", Some(1))] {
-        let config =
-            parse(&format!("local = {{ mesh = true, ingress = true }}\nglobal_hosts.namespaces = {list}"));
-        assert_eq!(config.mesh_settings().unwrap().global_hosts.namespaces.map(|all| all.len()), expected);
+        let config = parse(&format!(
+            "local = {{ mesh = true, ingress = true }}\nglobal_hosts.namespaces = {list}"
+        ));
+        assert_eq!(
+            config
+                .mesh_settings()
+                .unwrap()
+                .global_hosts
+                .namespaces
+                .map(|all| all.len()),
+            expected
+        );
     }
     for (more, key) in [
         (format!("{dns}global_dns.ttl_seconds = 0"), "`global_dns`"),
-        ("global_hosts.namespaces = ['edge', '*']".to_owned(), "`global_hosts.namespaces`"),
+        (
+            "global_hosts.namespaces = ['edge', '*']".to_owned(),
+            "`global_hosts.namespaces`",
+        ),
         ("local.ingress = true".to_owned(), "`local.ingress`"),
     ] {
-        assert!(problems(&format!("{MINIMAL}{more}")).contains(key), "{more}");
+        assert!(
+            problems(&format!("{MINIMAL}{more}")).contains(key),
+            "{more}"
+        );
     }
 }
 
 #[test]
 fn examples_in_help_are_valid() {
-    let (_, example) = crate::app::EXAMPLES.split_once("A configuration:\n").unwrap();
+    let (_, example) = crate::app::EXAMPLES
+        .split_once("A configuration:\n")
+        .unwrap();
     let (example, on_kubernetes) = example.split_once("On Kubernetes,").unwrap();
     let config = Config::parse(Path::new("agent.toml"), example).unwrap();
     assert_eq!(config.gateways.len(), 1);
 
     let (common, _) = example.split_once("  [source]\n").unwrap();
     let (_, tables) = on_kubernetes.split_once(":\n").unwrap();
-    let pod = Environment { pod_ips: Some("10.0.0.7".to_owned()), ..Environment::default() };
-    let config = Config::parse_in(Path::new("agent.toml"), &format!("{common}{tables}"), &pod).unwrap();
+    let pod = Environment {
+        pod_ips: Some("10.0.0.7".to_owned()),
+        ..Environment::default()
+    };
+    let config =
+        Config::parse_in(Path::new("agent.toml"), &format!("{common}{tables}"), &pod).unwrap();
     let kubernetes = config.kubernetes().unwrap();
-    assert_eq!(kubernetes.gateway_service.to_string(), "isthmus-system/isthmus-gateway");
+    assert_eq!(
+        kubernetes.gateway_service.to_string(),
+        "isthmus-system/isthmus-gateway"
+    );
     assert_eq!(kubernetes.egress_ports.to_string(), "16000-24999");
     assert_eq!(kubernetes.control.as_ref().unwrap().accounts.len(), 1);
 }
@@ -78,13 +113,23 @@ fn pod_environment_provides_kubernetes_defaults() {
     let text = format!("{KUBERNETES}[source.kubernetes]\n[control]\n");
     let parse = |text: &str, ips: &str| Config::parse_in(Path::new("a"), text, &pod(ips));
     let config = parse(&text, "fd00::1, 10.0.0.7,10.0.0.8").unwrap();
-    assert_eq!(config.families, [IpFamily::IPv6, IpFamily::IPv4], "the primary family first");
+    assert_eq!(
+        config.families,
+        [IpFamily::IPv6, IpFamily::IPv4],
+        "the primary family first"
+    );
     let kubernetes = config.kubernetes().unwrap();
     assert_eq!(kubernetes.namespace.as_str(), "mesh");
-    assert_eq!(kubernetes.gateway_service.to_string(), "mesh/isthmus-gateway");
+    assert_eq!(
+        kubernetes.gateway_service.to_string(),
+        "mesh/isthmus-gateway"
+    );
     let control = kubernetes.control.clone().unwrap();
     assert_eq!(control.listen.to_string(), "0.0.0.0:15012");
-    assert_eq!(control.accounts.first().unwrap().to_string(), "mesh/isthmus-gateway");
+    assert_eq!(
+        control.accounts.first().unwrap().to_string(),
+        "mesh/isthmus-gateway"
+    );
     assert!(kubernetes.write);
 
     assert_eq!(parse(&text, "10.0.0.7").unwrap().families, [IpFamily::IPv4]);
@@ -92,21 +137,45 @@ fn pod_environment_provides_kubernetes_defaults() {
     let families = parse(&configured, "10.0.0.7").unwrap().families;
     assert_eq!(families, [IpFamily::IPv6], "the file overrides the pod");
     let outside = Config::parse(Path::new("a"), &text).unwrap();
-    assert_eq!(outside.families, [IpFamily::IPv4, IpFamily::IPv6], "outside of a pod");
-    assert_eq!(outside.kubernetes().unwrap().namespace.as_str(), "isthmus-system");
+    assert_eq!(
+        outside.families,
+        [IpFamily::IPv4, IpFamily::IPv6],
+        "outside of a pod"
+    );
+    assert_eq!(
+        outside.kubernetes().unwrap().namespace.as_str(),
+        "isthmus-system"
+    );
     let error = parse(&text, "10.0.0").unwrap_err().to_string();
-    assert!(error.contains("`ip_families`: `10.0.0` is not an IP address"), "{error}");
+    assert!(
+        error.contains("`ip_families`: `10.0.0` is not an IP address"),
+        "{error}"
+    );
 }
 
 #[test]
 fn configuration_requires_exactly_one_source() {
     for sources in ["", "source.files = '/f'\n[source.kubernetes]\n"] {
-        let errors =
-            problems(&format!("{KUBERNETES}{}", if sources.is_empty() { "[source]\n" } else { sources }));
-        assert!(errors.contains("`source`: give either `files` or a table [source.kubernetes]"), "{errors}");
+        let errors = problems(&format!(
+            "{KUBERNETES}{}",
+            if sources.is_empty() {
+                "[source]\n"
+            } else {
+                sources
+            }
+        ));
+        assert!(
+            errors.contains("`source`: give either `files` or a table [source.kubernetes]"),
+            "{errors}"
+        );
     }
-    let errors = problems(&format!("{MINIMAL}[control]\n[gateway]\negress_ports = '1-2'\n"));
-    assert!(errors.contains("`control`: is supported only with [source.kubernetes]"), "{errors}");
+    let errors = problems(&format!(
+        "{MINIMAL}[control]\n[gateway]\negress_ports = '1-2'\n"
+    ));
+    assert!(
+        errors.contains("`control`: is supported only with [source.kubernetes]"),
+        "{errors}"
+    );
     assert!(errors.contains("`gateway`: is supported only"), "{errors}");
 }
 
@@ -141,7 +210,11 @@ ca_config_map = 'CA'
 #[test]
 fn unknown_key_is_reported_with_its_position() {
     let text = format!("clustre = 'x'\n{MINIMAL}");
-    assert!(problems(&text).starts_with("agent.toml:1:1: `clustre`: unknown field"), "{}", problems(&text));
+    assert!(
+        problems(&text).starts_with("agent.toml:1:1: `clustre`: unknown field"),
+        "{}",
+        problems(&text)
+    );
     let text = format!("{MINIMAL}[dns]\nlisten = 5\n");
     assert!(
         problems(&text).starts_with("agent.toml:8:10: `dns.listen`: invalid type"),
@@ -200,12 +273,17 @@ fn contradictory_connectivity_is_reported() {
 #[test]
 fn trust_domain_of_cluster_differs_from_clusterset() {
     let errors = problems(&format!("trust_domain = 'lab'\n{MINIMAL}"));
-    assert!(errors.contains("`trust_domain`: must differ from the domain of the clusterset"), "{errors}");
+    assert!(
+        errors.contains("`trust_domain`: must differ from the domain of the clusterset"),
+        "{errors}"
+    );
 }
 
 #[test]
 fn vip_view_accepts_one_range_or_one_per_family() {
-    let view = |text: &str| Config::parse(Path::new("a"), &format!("{text}\n{MINIMAL}")).map(|c| c.vip_view);
+    let view = |text: &str| {
+        Config::parse(Path::new("a"), &format!("{text}\n{MINIMAL}")).map(|c| c.vip_view)
+    };
     assert!(view("vip_view = '127.241.0.0/16'\nip_families = ['IPv4']").is_ok());
     assert!(view("vip_view = ['127.241.0.0/16', 'fd00::/48']").is_ok());
     assert!(view("vip_view = 'fd00::/48'\nip_families = ['IPv4']").is_err());
@@ -214,12 +292,26 @@ fn vip_view_accepts_one_range_or_one_per_family() {
 
 #[test]
 fn ca_is_self_signed_provided_or_signed_by_a_command() {
-    let source = |ca: &str| Config::parse(Path::new("a"), &format!("{MINIMAL}[ca]\n{ca}")).map(|c| c.ca);
+    let source =
+        |ca: &str| Config::parse(Path::new("a"), &format!("{MINIMAL}[ca]\n{ca}")).map(|c| c.ca);
     assert_eq!(source("").unwrap(), CaSource::SelfSigned);
-    assert!(matches!(source("cert = 'a'\nkey = 'b'"), Ok(CaSource::Files { .. })));
-    let command = SigningCommand { program: "sign".into(), arguments: vec!["--hsm".to_owned()] };
-    assert_eq!(source("upstream = ['sign', '--hsm']").unwrap(), CaSource::Command(command));
-    for invalid in ["cert = 'a'", "key = 'b'", "cert = 'a'\nkey = 'b'\nupstream = ['sign']"] {
+    assert!(matches!(
+        source("cert = 'a'\nkey = 'b'"),
+        Ok(CaSource::Files { .. })
+    ));
+    let command = SigningCommand {
+        program: "sign".into(),
+        arguments: vec!["--hsm".to_owned()],
+    };
+    assert_eq!(
+        source("upstream = ['sign', '--hsm']").unwrap(),
+        CaSource::Command(command)
+    );
+    for invalid in [
+        "cert = 'a'",
+        "key = 'b'",
+        "cert = 'a'\nkey = 'b'\nupstream = ['sign']",
+    ] {
         assert!(source(invalid).is_err(), "{invalid}");
     }
 }

@@ -50,7 +50,9 @@ where
         let authorizer = self.authorizer.clone();
         Box::pin(async move {
             let peer = request.extensions().get::<TlsPeer>();
-            let authentication = peer.map(|peer| peer.authentication.clone()).unwrap_or_default();
+            let authentication = peer
+                .map(|peer| peer.authentication.clone())
+                .unwrap_or_default();
             let source = peer.map(|peer| peer.address.ip());
             let verifying = authentication.begin();
             match authorizer.authorize(request.headers(), source).await {

@@ -43,8 +43,13 @@ pub enum CallRefusal {
 
 impl CallRefusal {
     /// All reasons.
-    pub const ALL: [Self; 5] =
-        [Self::NoToken, Self::InvalidToken, Self::ExpiredToken, Self::OtherAccount, Self::ReviewUnavailable];
+    pub const ALL: [Self; 5] = [
+        Self::NoToken,
+        Self::InvalidToken,
+        Self::ExpiredToken,
+        Self::OtherAccount,
+        Self::ReviewUnavailable,
+    ];
 
     /// The label value.
     pub const fn label(self) -> &'static str {
@@ -60,13 +65,15 @@ impl CallRefusal {
     /// The response to the client.
     fn status(self) -> Status {
         match self {
-            Self::NoToken => {
-                Status::unauthenticated("a service-account token is required: authorization: Bearer")
-            }
+            Self::NoToken => Status::unauthenticated(
+                "a service-account token is required: authorization: Bearer",
+            ),
             Self::InvalidToken => Status::unauthenticated("the token is not accepted"),
             Self::ExpiredToken => Status::unauthenticated("the token has expired"),
             Self::OtherAccount => Status::permission_denied("this service account has no access"),
-            Self::ReviewUnavailable => Status::unavailable("the token cannot be verified now; retry later"),
+            Self::ReviewUnavailable => {
+                Status::unavailable("the token cannot be verified now; retry later")
+            }
         }
     }
 }
@@ -106,23 +113,37 @@ impl CallAuthorizer {
             "East-west gateway requests over TLS that were denied because of their token, by reason",
             refused.clone(),
         );
-        Self { reviewer, queues: Some(Arc::default()), accounts: Some(Arc::new(accounts)), refused }
+        Self {
+            reviewer,
+            queues: Some(Arc::default()),
+            accounts: Some(Arc::new(accounts)),
+            refused,
+        }
     }
 
     /// Gives access to all service accounts of the cluster. The metric is shared.
     #[must_use]
     pub fn for_all_accounts(&self) -> Self {
-        Self { accounts: None, ..self.clone() }
+        Self {
+            accounts: None,
+            ..self.clone()
+        }
     }
 
     /// The same for the tokens of machines, which all connect through the east-west gateways.
     pub(super) fn with_reviewer(&self, reviewer: Arc<dyn ReviewToken>) -> Self {
-        Self { reviewer, queues: None, ..self.for_all_accounts() }
+        Self {
+            reviewer,
+            queues: None,
+            ..self.for_all_accounts()
+        }
     }
 
     /// The number of requests denied for `reason`.
     pub fn refusals(&self, reason: CallRefusal) -> u64 {
-        self.refused.get_or_create(&[("reason", reason.label())]).get()
+        self.refused
+            .get_or_create(&[("reason", reason.label())])
+            .get()
     }
 
     /// Verifies the token in the headers of a request.
@@ -137,17 +158,30 @@ impl CallAuthorizer {
             None => self.verify(token).await,
         };
         let owner = verified.map_err(|reason| self.refuse(reason))?;
-        Ok(AuthorizedCall { authorizer: self.clone(), token: token.into(), owner })
+        Ok(AuthorizedCall {
+            authorizer: self.clone(),
+            token: token.into(),
+            owner,
+        })
     }
 
     fn refuse(&self, reason: CallRefusal) -> Status {
-        self.refused.get_or_create(&[("reason", reason.label())]).inc();
+        self.refused
+            .get_or_create(&[("reason", reason.label())])
+            .inc();
         reason.status()
     }
 
     async fn verify(&self, token: &str) -> Result<TokenOwner, CallRefusal> {
         match self.reviewer.review(token).await {
-            Ok(owner) if self.accounts.as_ref().is_none_or(|all| all.contains(&owner.account)) => Ok(owner),
+            Ok(owner)
+                if self
+                    .accounts
+                    .as_ref()
+                    .is_none_or(|all| all.contains(&owner.account)) =>
+            {
+                Ok(owner)
+            }
             Ok(TokenOwner { account, .. }) => {
                 tracing::warn!(%account, "denied an east-west gateway request: the service account has no access");
                 Err(CallRefusal::OtherAccount)
@@ -194,8 +228,13 @@ impl AuthorizedCall {
 /// The token of the `authorization` header, or of the header that sidecars use, because Envoy cannot add `Bearer`. `None`
 /// unless there is exactly one well-formed token.
 fn bearer_token(headers: &HeaderMap) -> Option<&str> {
-    let mut values = headers.get_all(AUTHORIZATION).iter().chain(headers.get_all(TOKEN_HEADER));
-    let (value, None) = (values.next()?.to_str().ok()?, values.next()) else { return None };
+    let mut values = headers
+        .get_all(AUTHORIZATION)
+        .iter()
+        .chain(headers.get_all(TOKEN_HEADER));
+    let (value, None) = (values.next()?.to_str().ok()?, values.next()) else {
+        return None;
+    };
     let token = match value.split_once(' ') {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token,
         None if headers.contains_key(TOKEN_HEADER) => value,
@@ -209,7 +248,9 @@ fn bearer_token(headers: &HeaderMap) -> Option<&str> {
 
 impl fmt::Debug for CallAuthorizer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CallAuthorizer").field("accounts", &self.accounts).finish_non_exhaustive()
+        f.debug_struct("CallAuthorizer")
+            .field("accounts", &self.accounts)
+            .finish_non_exhaustive()
     }
 }
 

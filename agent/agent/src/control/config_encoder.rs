@@ -21,7 +21,12 @@ pub(super) struct ConfigEncoder {
 
 impl ConfigEncoder {
     pub(super) fn new(accepts_patches: bool, has_assigned_ports: bool) -> Self {
-        Self { accepts_patches, has_assigned_ports, configs: GatewayEncoder::default(), base: None }
+        Self {
+            accepts_patches,
+            has_assigned_ports,
+            configs: GatewayEncoder::default(),
+            base: None,
+        }
     }
 
     /// The message that follows the last one.
@@ -30,20 +35,37 @@ impl ConfigEncoder {
         if self.has_assigned_ports {
             // The gateway would listen on the VIP of an import that has no port yet.
             config.egress.retain(|_, port| port.listen_port.is_some());
-            config.udp_egress.retain(|_, port| port.listen_port.is_some());
+            config
+                .udp_egress
+                .retain(|_, port| port.listen_port.is_some());
         }
-        let base = self.base.take().filter(|(base, _)| patch::is_possible(base, &config));
+        let base = self
+            .base
+            .take()
+            .filter(|(base, _)| patch::is_possible(base, &config));
         let (message, hash) = if let Some((base, hash)) = base {
-            let (changed, replaced) = (patch::between(&base, &config), patch::between(&config, &base));
+            let (changed, replaced) = (
+                patch::between(&base, &config),
+                patch::between(&config, &base),
+            );
             let routes = hash.routes + hash_routes(&changed) - hash_routes(&replaced);
-            (wire::GatewayConfig { base_version: hash.version(), ..changed }, ContentHash { routes, ..hash })
+            (
+                wire::GatewayConfig {
+                    base_version: hash.version(),
+                    ..changed
+                },
+                ContentHash { routes, ..hash },
+            )
         } else {
             let message = wire::GatewayConfig::from(&config);
             let hash = ContentHash::of(&message);
             (message, hash)
         };
         self.base = self.accepts_patches.then_some((config, hash));
-        wire::GatewayConfig { version: hash.version(), ..message }
+        wire::GatewayConfig {
+            version: hash.version(),
+            ..message
+        }
     }
 }
 
@@ -69,18 +91,27 @@ impl ContentHash {
             withheld_endpoints: message.withheld_endpoints.clone(),
             ..wire::GatewayConfig::default()
         };
-        Self { routes: hash_routes(message), rest: hash(&[&rest.encode_to_vec()]) }
+        Self {
+            routes: hash_routes(message),
+            rest: hash(&[&rest.encode_to_vec()]),
+        }
     }
 
     fn version(self) -> String {
-        format!("{:032x}", hash(&[&self.routes.0.to_be_bytes(), &self.rest.to_be_bytes()]))
+        format!(
+            "{:032x}",
+            hash(&[&self.routes.0.to_be_bytes(), &self.rest.to_be_bytes()])
+        )
     }
 }
 
 /// The messages have no maps, so equal ones have equal encodings.
 fn hash_routes(message: &wire::GatewayConfig) -> Wrapping<u128> {
     fn sum(field: &str, entries: &[impl Message]) -> Wrapping<u128> {
-        entries.iter().map(|entry| Wrapping(hash(&[field.as_bytes(), &entry.encode_to_vec()]))).sum()
+        entries
+            .iter()
+            .map(|entry| Wrapping(hash(&[field.as_bytes(), &entry.encode_to_vec()])))
+            .sum()
     }
     sum("ingress", &message.ingress)
         + sum("egress", &message.egress)
@@ -89,6 +120,9 @@ fn hash_routes(message: &wire::GatewayConfig) -> Wrapping<u128> {
 }
 
 fn hash(parts: &[&[u8]]) -> u128 {
-    let digest = parts.iter().fold(Sha256::new(), Digest::chain_update).finalize();
+    let digest = parts
+        .iter()
+        .fold(Sha256::new(), Digest::chain_update)
+        .finalize();
     digest.first_chunk().copied().map_or(0, u128::from_be_bytes)
 }

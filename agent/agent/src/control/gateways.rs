@@ -88,9 +88,16 @@ impl Gateways {
     }
 
     /// Waits until `condition` holds. It is checked after every change.
-    pub async fn wait_for(&self, mut condition: impl FnMut(&BTreeMap<String, GatewayStatus>) -> bool) {
+    pub async fn wait_for(
+        &self,
+        mut condition: impl FnMut(&BTreeMap<String, GatewayStatus>) -> bool,
+    ) {
         // Cannot fail: `self` holds the sender.
-        let _ = self.0.subscribe().wait_for(|records| condition(&records.statuses)).await;
+        let _ = self
+            .0
+            .subscribe()
+            .wait_for(|records| condition(&records.statuses))
+            .await;
     }
 
     /// Records a report. Returns false if there are too many gateways.
@@ -103,7 +110,11 @@ impl Gateways {
         drained_connections: BTreeMap<DrainScope, u32>,
     ) -> bool {
         let truncate = |problem: String| problem.chars().take(MAX_PROBLEM_CHARS).collect();
-        let problems = problems.into_iter().take(MAX_PROBLEMS).map(truncate).collect();
+        let problems = problems
+            .into_iter()
+            .take(MAX_PROBLEMS)
+            .map(truncate)
+            .collect();
         self.update(name, |status| {
             status.version = Some(version);
             status.problems = problems;
@@ -114,14 +125,24 @@ impl Gateways {
 
     /// Records a new watch stream. Returns `None` if there are too many gateways.
     pub(super) fn open_watch(&self, name: &str, request: WatchRequest) -> Option<GatewayWatch> {
-        let WatchRequest { version, selects_endpoints, keeps_connections, knows_paths, .. } = request;
+        let WatchRequest {
+            version,
+            selects_endpoints,
+            keeps_connections,
+            knows_paths,
+            ..
+        } = request;
         let accepted = self.update(name, |status| {
             (status.program_version, status.selects_endpoints) = (version, selects_endpoints);
             (status.keeps_connections, status.knows_paths) = (keeps_connections, knows_paths);
             status.open_watches += 1;
             status.disconnected_at = None;
         });
-        accepted.then(|| GatewayWatch { gateways: self.clone(), name: name.to_owned(), is_remote: false })
+        accepted.then(|| GatewayWatch {
+            gateways: self.clone(),
+            name: name.to_owned(),
+            is_remote: false,
+        })
     }
 
     /// Records a gateway that another replica serves. Returns `None` if there are too many gateways.
@@ -141,13 +162,18 @@ impl Gateways {
                 (status.program_version, status.selects_endpoints) = (version, selects_endpoints);
                 (status.keeps_connections, status.knows_paths) = (keeps_connections, knows_paths);
                 (status.version, status.problems) = (Some(config_version), problems);
-                status.drained_connections = connections_from_wire(drained_connections).unwrap_or_default();
+                status.drained_connections =
+                    connections_from_wire(drained_connections).unwrap_or_default();
             }
             status.open_watches += 1;
             status.remote_watches += 1;
             status.disconnected_at = None;
         });
-        accepted.then(|| GatewayWatch { gateways: self.clone(), name, is_remote: true })
+        accepted.then(|| GatewayWatch {
+            gateways: self.clone(),
+            name,
+            is_remote: true,
+        })
     }
 
     fn update(&self, name: &str, change: impl FnOnce(&mut GatewayStatus)) -> bool {
@@ -161,8 +187,13 @@ impl Gateways {
                 let GatewayRecords { statuses, sent, .. } = records;
                 let status = statuses.entry(name.to_owned()).or_default();
                 change(status);
-                let is_reported = |(version, _): &&(String, u64)| Some(version) == status.version.as_ref();
-                let applied = sent.iter().rev().find(is_reported).map_or(0, |(_, sequence)| *sequence);
+                let is_reported =
+                    |(version, _): &&(String, u64)| Some(version) == status.version.as_ref();
+                let applied = sent
+                    .iter()
+                    .rev()
+                    .find(is_reported)
+                    .map_or(0, |(_, sequence)| *sequence);
                 status.applied_sequence = applied.max(status.applied_sequence);
             }
             accepted
@@ -173,9 +204,14 @@ impl Gateways {
 impl GatewayRecords {
     /// Returns false if all gateways are connected.
     fn remove_oldest_disconnected(&mut self) -> bool {
-        let disconnected =
-            |name: &String| self.statuses.get(name).is_none_or(|status| status.open_watches == 0);
-        let Some(index) = self.order.iter().position(disconnected) else { return false };
+        let disconnected = |name: &String| {
+            self.statuses
+                .get(name)
+                .is_none_or(|status| status.open_watches == 0)
+        };
+        let Some(index) = self.order.iter().position(disconnected) else {
+            return false;
+        };
         if let Some(name) = self.order.remove(index) {
             self.statuses.remove(&name);
         }

@@ -33,8 +33,13 @@ struct PeerTraffic {
 
 impl PeerTraffic {
     fn last_minute(&self) -> LinkCounters {
-        let recent = self.increases.iter().filter(|(at, _)| at.elapsed() < WINDOW);
-        recent.fold(LinkCounters::default(), |sum, (_, increase)| sum.plus(*increase))
+        let recent = self
+            .increases
+            .iter()
+            .filter(|(at, _)| at.elapsed() < WINDOW);
+        recent.fold(LinkCounters::default(), |sum, (_, increase)| {
+            sum.plus(*increase)
+        })
     }
 }
 
@@ -44,8 +49,9 @@ impl LinkTraffic {
     pub(super) fn record(&self, previous: Option<&PeerCounters>, reported: &PeerCounters) {
         let mut peers = self.lock();
         for (cluster, counters) in reported {
-            let increase =
-                previous.and_then(|previous| counters.since(*previous.get(cluster)?)).unwrap_or_default();
+            let increase = previous
+                .and_then(|previous| counters.since(*previous.get(cluster)?))
+                .unwrap_or_default();
             let peer = peers.entry(cluster.clone()).or_default();
             peer.total = peer.total.plus(increase);
             match peer.increases.back_mut() {
@@ -61,7 +67,10 @@ impl LinkTraffic {
 
     /// The traffic with `cluster` that the gateways reported within the last minute.
     pub fn last_minute(&self, cluster: &ClusterId) -> LinkCounters {
-        self.lock().get(cluster).map(PeerTraffic::last_minute).unwrap_or_default()
+        self.lock()
+            .get(cluster)
+            .map(PeerTraffic::last_minute)
+            .unwrap_or_default()
     }
 
     /// The rates of the last minute and the totals, by cluster.
@@ -127,11 +136,22 @@ mod tests {
     async fn link_traffic_adds_up_across_gateways_replicas_and_restarts() {
         let probes = Probes::default();
         let report = |gateway, sent_bytes, replica| {
-            let west = ProbedCluster { cluster: "west".to_owned(), sent_bytes, ..ProbedCluster::default() };
+            let west = ProbedCluster {
+                cluster: "west".to_owned(),
+                sent_bytes,
+                ..ProbedCluster::default()
+            };
             probes.record(gateway, vec![west], replica).unwrap();
-            probes.traffic().last_minute(&"west".parse().unwrap()).sent_bytes
+            probes
+                .traffic()
+                .last_minute(&"west".parse().unwrap())
+                .sent_bytes
         };
-        assert_eq!(report("a", 9_000, None), 0, "the gateway is older than the agent");
+        assert_eq!(
+            report("a", 9_000, None),
+            0,
+            "the gateway is older than the agent"
+        );
         assert_eq!(report("a", 9_100, None), 100);
         assert_eq!(report("a", 9_100, Some("replica")), 100);
         tokio::time::advance(WINDOW / 2).await;
@@ -140,6 +160,9 @@ mod tests {
         assert_eq!(report("a", 0, None), 120, "the gateway has restarted");
         tokio::time::advance(WINDOW / 2).await;
         assert_eq!(report("a", 3, None), 23);
-        assert_eq!(probes.traffic().render()["west"]["total"]["sent_bytes"], 123);
+        assert_eq!(
+            probes.traffic().render()["west"]["total"]["sent_bytes"],
+            123
+        );
     }
 }

@@ -10,8 +10,8 @@ use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::A
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_xds::{
-    AdsService, MeshReceiver, PlaintextClients, PlaintextLog, TrafficCollector, UsedClusters, XdsServer,
-    XdsStatus,
+    AdsService, MeshReceiver, PlaintextClients, PlaintextLog, TrafficCollector, UsedClusters,
+    XdsServer, XdsStatus,
 };
 use federation_kit::bind::BindError;
 use federation_kit::grpc::{LocalAddr, LocalIncoming};
@@ -70,20 +70,43 @@ impl LocalApi {
         registry: &mut Registry,
     ) -> Result<Self, LocalApiError> {
         let bound = LocalIncoming::bind(address).await;
-        let incoming = bound.map_err(|source| LocalApiError::Bind { address: address.clone(), source })?;
+        let incoming = bound.map_err(|source| LocalApiError::Bind {
+            address: address.clone(),
+            source,
+        })?;
         let stop = CancellationToken::new();
         let (reports, status) = (GatewayReports::default(), XdsStatus::default());
-        let xds =
-            XdsServer::new(config.clone(), Arc::clone(&issuer), status.clone(), stop.child_token(), registry);
-        let control = GatewayControlService::new(config, issuer, reports.clone(), stop.child_token());
+        let xds = XdsServer::new(
+            config.clone(),
+            Arc::clone(&issuer),
+            status.clone(),
+            stop.child_token(),
+            registry,
+        );
+        let control =
+            GatewayControlService::new(config, issuer, reports.clone(), stop.child_token());
         let plaintext = PlaintextClients::default();
-        Ok(Self { incoming, tls: None, limits: None, xds, control, stop, reports, status, plaintext })
+        Ok(Self {
+            incoming,
+            tls: None,
+            limits: None,
+            xds,
+            control,
+            stop,
+            reports,
+            status,
+            plaintext,
+        })
     }
 
     /// Lets standalone Envoys follow routes and policies.
     #[must_use]
     pub fn with_mesh(self, mesh: MeshReceiver, limits: RequestLimits) -> Self {
-        Self { xds: self.xds.with_standalone_mesh(mesh), limits: Some(limits), ..self }
+        Self {
+            xds: self.xds.with_standalone_mesh(mesh),
+            limits: Some(limits),
+            ..self
+        }
     }
 
     /// Sends gateways only the imports that have a port assigned.
@@ -151,7 +174,17 @@ impl LocalApi {
     /// # Errors
     /// If a listener fails.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), LocalApiError> {
-        let Self { incoming, tls, limits, xds, control, stop: streams, reports, plaintext, status } = self;
+        let Self {
+            incoming,
+            tls,
+            limits,
+            xds,
+            control,
+            stop: streams,
+            reports,
+            plaintext,
+            status,
+        } = self;
         let envoy_stats = xds.stats(reports.traffic.clone());
         let stopping = async {
             stop.await;
@@ -165,7 +198,8 @@ impl LocalApi {
             .add_service(AdsService::new(xds, MAX_LOCAL_MESSAGE_BYTES))
             .add_optional_service(limits.map(RateLimitServiceServer::new))
             .add_service(
-                MetricsServiceServer::new(envoy_stats).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES),
+                MetricsServiceServer::new(envoy_stats)
+                    .max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES),
             )
             .add_service(AccessLogServiceServer::new(plaintext))
             .add_service(
@@ -177,7 +211,14 @@ impl LocalApi {
         let pods = async {
             match tls {
                 Some(tls) => {
-                    serve_tls(tls, control, (xds_for_pods, stats_of_pods), status, streams.clone()).await
+                    serve_tls(
+                        tls,
+                        control,
+                        (xds_for_pods, stats_of_pods),
+                        status,
+                        streams.clone(),
+                    )
+                    .await
                 }
                 None => Ok(()),
             }

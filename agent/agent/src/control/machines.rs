@@ -40,14 +40,19 @@ impl ReviewToken for MachineReviewer {
 
 impl MachineReviewer {
     pub(super) fn new(nodes: &NodeControlService) -> Self {
-        Self { mesh: nodes.mesh.clone(), api: nodes.conditions.clone(), grants: Mutex::default() }
+        Self {
+            mesh: nodes.mesh.clone(),
+            api: nodes.conditions.clone(),
+            grants: Mutex::default(),
+        }
     }
 
     async fn authenticate(&self, token: &str) -> Result<TokenOwner, TokenReviewError> {
         let invalid = |reason: &str| TokenReviewError::Invalid(reason.into());
         let unavailable = |error| TokenReviewError::Unavailable(Box::new(error));
-        let [namespace, name, secret, key] =
-            Vec::from_iter(token.splitn(4, '/')).try_into().map_err(|_| invalid("malformed"))?;
+        let [namespace, name, secret, key] = Vec::from_iter(token.splitn(4, '/'))
+            .try_into()
+            .map_err(|_| invalid("malformed"))?;
         let ir = self
             .mesh
             .borrow()
@@ -69,9 +74,9 @@ impl MachineReviewer {
             Some(grant) => grant,
             None => {
                 let grant = entry(pod).grant(&self.api.0).await.map_err(unavailable)?;
-                let grant = grant
-                    .filter(is_valid)
-                    .ok_or_else(|| invalid("the Secret of the machine does not match its WorkloadEntry"))?;
+                let grant = grant.filter(is_valid).ok_or_else(|| {
+                    invalid("the Secret of the machine does not match its WorkloadEntry")
+                })?;
                 grants().retain(|name, _| ir.machine(name).is_some());
                 grants().insert(name, grant.clone());
                 grant
@@ -80,11 +85,20 @@ impl MachineReviewer {
         let has_key = match &machine.key_hash {
             Some(known) => *known == hash(key),
             None if now() >= grant.expires => return Err(TokenReviewError::Expired),
-            None => entry(pod).bind_key(&self.api.0, &hash(key)).await.map_err(unavailable)?,
+            None => entry(pod)
+                .bind_key(&self.api.0, &hash(key))
+                .await
+                .map_err(unavailable)?,
         };
-        let account = AccountName { namespace: pod.namespace.clone(), name: grant.service_account };
+        let account = AccountName {
+            namespace: pod.namespace.clone(),
+            name: grant.service_account,
+        };
         has_key
-            .then(|| TokenOwner { account, pod: Some(pod.name.to_string()) })
+            .then(|| TokenOwner {
+                account,
+                pod: Some(pod.name.to_string()),
+            })
             .ok_or_else(|| invalid("another machine has used the token"))
     }
 }
@@ -93,7 +107,11 @@ fn entry(pod: &Workload) -> MachineEntry {
     MachineEntry {
         namespace: pod.namespace.to_string(),
         name: pod.name.replacen(NAME_PREFIX, "", 1),
-        uid: pod.network.as_ref().map(|network| network.uid.clone()).unwrap_or_default(),
+        uid: pod
+            .network
+            .as_ref()
+            .map(|network| network.uid.clone())
+            .unwrap_or_default(),
     }
 }
 

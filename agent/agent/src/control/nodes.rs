@@ -33,8 +33,13 @@ pub use self::conditions::PodConditions;
 const MACHINE_CERTIFICATE_LIFETIME: Duration = Duration::from_secs(3_600);
 
 /// The name of each node whose self-test fails, and the cause with the next step. `capture` has those of the capture DaemonSet, by node.
-pub fn self_test_failures(proxies: &Nodes, capture: &BTreeMap<String, String>) -> Vec<(String, String)> {
-    let of_proxies = proxies.values().filter_map(|status| status.self_test_failure.clone());
+pub fn self_test_failures(
+    proxies: &Nodes,
+    capture: &BTreeMap<String, String>,
+) -> Vec<(String, String)> {
+    let of_proxies = proxies
+        .values()
+        .filter_map(|status| status.self_test_failure.clone());
     // A node has two proxies during an upgrade.
     Vec::from_iter(of_proxies.chain(capture.clone()).collect::<BTreeSet<_>>())
 }
@@ -61,16 +66,25 @@ impl NodeControl for NodeControlService {
     ) -> Result<Response<Self::WatchStream>, Status> {
         let (caller, proxy) = self.authorize(&request)?;
         let (service, revoked) = (self.clone(), caller.revoked.clone());
-        let offered =
-            request.metadata().get(NODE_PROTOCOL).and_then(|value| value.to_str().ok()?.parse().ok());
-        let updates = updates(self.mesh.clone(), proxy.clone(), offered.unwrap_or(1).min(PROTOCOL_VERSION));
+        let offered = request
+            .metadata()
+            .get(NODE_PROTOCOL)
+            .and_then(|value| value.to_str().ok()?.parse().ok());
+        let updates = updates(
+            self.mesh.clone(),
+            proxy.clone(),
+            offered.unwrap_or(1).min(PROTOCOL_VERSION),
+        );
         let session = async move {
             let (last, reported) = watch::channel(NodeReport::default());
             let write_status = async {
                 if is_machine(&proxy) {
                     service.follow_machine(&proxy, reported).await;
                 } else {
-                    service.conditions.follow(&proxy, reported, service.mesh.clone()).await;
+                    service
+                        .conditions
+                        .follow(&proxy, reported, service.mesh.clone())
+                        .await;
                 }
             };
             tokio::select! {
@@ -83,7 +97,10 @@ impl NodeControl for NodeControlService {
         Ok(Response::new(updates.take_until(session).boxed()))
     }
 
-    async fn issue(&self, request: Request<IssueRequest>) -> Result<Response<IssueResponse>, Status> {
+    async fn issue(
+        &self,
+        request: Request<IssueRequest>,
+    ) -> Result<Response<IssueResponse>, Status> {
         let (caller, proxy) = self.authorize(&request)?;
         let account = caller.service_account.clone();
         let IssueRequest { pod_uid, csr } = request.into_inner();
@@ -98,8 +115,13 @@ impl NodeControl for NodeControlService {
         });
         let (id, description) =
             member.ok_or_else(|| Status::permission_denied("the node has no such ambient pod"))?;
-        let csr = csr::verify_csr(&csr).map_err(|error| Status::invalid_argument(format!("csr: {error}")))?;
-        let lifetime = if is_machine(&proxy) { MACHINE_CERTIFICATE_LIFETIME } else { Duration::MAX };
+        let csr = csr::verify_csr(&csr)
+            .map_err(|error| Status::invalid_argument(format!("csr: {error}")))?;
+        let lifetime = if is_machine(&proxy) {
+            MACHINE_CERTIFICATE_LIFETIME
+        } else {
+            Duration::MAX
+        };
         let chain = self.gateways.issuer.sign_for(lifetime, &csr, &id, Some(&description)).map_err(|error| {
             tracing::error!(error = &error as &dyn std::error::Error, %id, "cannot issue a certificate for an ambient pod");
             Status::unavailable("the CA of the cluster could not sign; see the log of the agent")
@@ -108,13 +130,19 @@ impl NodeControl for NodeControlService {
         Ok(Response::new(IssueResponse { chain }))
     }
 
-    async fn called(&self, request: Request<CalledRequest>) -> Result<Response<CalledResponse>, Status> {
+    async fn called(
+        &self,
+        request: Request<CalledRequest>,
+    ) -> Result<Response<CalledResponse>, Status> {
         let (_, proxy) = self.authorize(&request)?;
         let report = TrafficReport::try_from(request.into_inner())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let published = self.mesh.borrow().clone();
         if let Some(PublishedIr { ir, .. }) = published {
-            self.gateways.reports.traffic.add_from_node(&ir, &proxy, report);
+            self.gateways
+                .reports
+                .traffic
+                .add_from_node(&ir, &proxy, report);
         }
         Ok(Response::new(CalledResponse {}))
     }
@@ -130,8 +158,14 @@ impl NodeControlService {
     ) -> Option<()> {
         let shorten = |text: &String| text.chars().take(MAX_PROBLEM_CHARS).collect();
         let mut report = reports.next().await?.ok()?;
-        let name = if is_machine(proxy) { proxy.to_owned() } else { format!("{}/{proxy}", self.namespace) };
-        let status = self.status.add_stream(&name, Some(shorten(&report.version)))?;
+        let name = if is_machine(proxy) {
+            proxy.to_owned()
+        } else {
+            format!("{}/{proxy}", self.namespace)
+        };
+        let status = self
+            .status
+            .add_stream(&name, Some(shorten(&report.version)))?;
         loop {
             status.report(report.sequence, report.problem.as_ref().map(shorten));
             let failure = report.self_test_failure.as_ref();
@@ -144,21 +178,33 @@ impl NodeControlService {
     /// The name of the proxy's pod, if the agent has not seen that pod yet.
     fn node_name(&self, proxy: &str) -> String {
         let mesh = self.mesh.borrow();
-        let node = mesh.as_ref().and_then(|published| published.ir.nodes.get(proxy));
-        let name = node.iter().flat_map(|node| &node.topology).find_map(|topology| match topology {
-            Topology::Node(name) => Some(name.as_str()),
-            Topology::Zone(_) => None,
-        });
+        let node = mesh
+            .as_ref()
+            .and_then(|published| published.ir.nodes.get(proxy));
+        let name =
+            node.iter()
+                .flat_map(|node| &node.topology)
+                .find_map(|topology| match topology {
+                    Topology::Node(name) => Some(name.as_str()),
+                    Topology::Zone(_) => None,
+                });
         name.unwrap_or(proxy).to_owned()
     }
 
     /// The caller, and the key of its node in the IR.
-    fn authorize<'a, T>(&self, request: &'a Request<T>) -> Result<(&'a ProxyAccount, String), Status> {
-        let key = |ProxyAccount { namespace, service_account, pod, .. }: &ProxyAccount| match pod.as_ref()? {
+    fn authorize<'a, T>(
+        &self,
+        request: &'a Request<T>,
+    ) -> Result<(&'a ProxyAccount, String), Status> {
+        let key = |ProxyAccount {
+                       namespace,
+                       service_account,
+                       pod,
+                       ..
+                   }: &ProxyAccount| match pod.as_ref()? {
             name if is_machine(name) => Some(format!("{namespace}/{name}")),
-            name => {
-                (namespace.as_str() == self.namespace && service_account == NODE_PROXY).then(|| name.clone())
-            }
+            name => (namespace.as_str() == self.namespace && service_account == NODE_PROXY)
+                .then(|| name.clone()),
         };
         let caller = request.extensions().get::<ProxyAccount>();
         caller
@@ -177,25 +223,37 @@ fn updates(
     version: u32,
 ) -> impl Stream<Item = Result<NodeUpdate, Status>> {
     mesh.mark_changed();
-    stream::unfold((mesh, proxy, None::<PublishedIr>), move |(mut mesh, proxy, mut last)| async move {
-        loop {
-            mesh.changed().await.ok()?;
-            let Some(next) = mesh.borrow_and_update().clone() else { continue };
-            let Some(changes) = Changes::between(last.as_ref().map(|last| &*last.ir), &next.ir, &proxy)
-            else {
-                continue;
-            };
-            let (changes, sequence) = (changes.in_version(version), next.sequence);
-            if last.replace(next).is_none_or(|last| last.sequence != sequence)
-                || changes != Changes::default()
-            {
-                let changes =
-                    serde_json::to_vec(&changes).map_err(|error| Status::internal(error.to_string()));
-                return Some((
-                    changes.map(|changes| NodeUpdate { sequence, changes, version }),
-                    (mesh, proxy, last),
-                ));
+    stream::unfold(
+        (mesh, proxy, None::<PublishedIr>),
+        move |(mut mesh, proxy, mut last)| async move {
+            loop {
+                mesh.changed().await.ok()?;
+                let Some(next) = mesh.borrow_and_update().clone() else {
+                    continue;
+                };
+                let Some(changes) =
+                    Changes::between(last.as_ref().map(|last| &*last.ir), &next.ir, &proxy)
+                else {
+                    continue;
+                };
+                let (changes, sequence) = (changes.in_version(version), next.sequence);
+                if last
+                    .replace(next)
+                    .is_none_or(|last| last.sequence != sequence)
+                    || changes != Changes::default()
+                {
+                    let changes = serde_json::to_vec(&changes)
+                        .map_err(|error| Status::internal(error.to_string()));
+                    return Some((
+                        changes.map(|changes| NodeUpdate {
+                            sequence,
+                            changes,
+                            version,
+                        }),
+                        (mesh, proxy, last),
+                    ));
+                }
             }
-        }
-    })
+        },
+    )
 }

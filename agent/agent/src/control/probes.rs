@@ -84,7 +84,10 @@ impl Probes {
             let cluster: ClusterId = probed.cluster.parse()?;
             counters.insert(cluster.clone(), to_counters(probed));
             if probed.answers {
-                let addresses = probed.unreachable.iter().filter_map(|address| address.parse().ok());
+                let addresses = probed
+                    .unreachable
+                    .iter()
+                    .filter_map(|address| address.parse().ok());
                 unreachable.extend(addresses.map(|address| (cluster.clone(), address)));
             }
             totals.insert(cluster, [probed.probes, probed.lost]);
@@ -99,7 +102,10 @@ impl Probes {
         self.reports.send_modify(|reports| {
             reports.retain(|_, report| report.is_current(now));
             if reports.len() < MAX_GATEWAYS || reports.contains_key(gateway) {
-                self.traffic.record(reports.get(gateway).map(|previous| &previous.counters), &counters);
+                self.traffic.record(
+                    reports.get(gateway).map(|previous| &previous.counters),
+                    &counters,
+                );
                 reports.insert(
                     gateway.to_owned(),
                     ProbeReport {
@@ -137,15 +143,22 @@ impl ProbeReport {
 /// When the next current report expires; `None` if there is none.
 pub fn next_expiry(reports: &ProbeReports, now: Instant) -> Option<Instant> {
     let current = reports.values().filter(|report| report.is_current(now));
-    current.map(|report| report.received_at + REPORT_LIFETIME).min()
+    current
+        .map(|report| report.received_at + REPORT_LIFETIME)
+        .min()
 }
 
 /// The best measurement of each cluster in the current reports: reachable before unreachable, without a relay before with one, then the lowest
 /// round-trip time.
-pub fn best_measurements(reports: &ProbeReports, now: Instant) -> BTreeMap<ClusterId, LinkMeasurement> {
+pub fn best_measurements(
+    reports: &ProbeReports,
+    now: Instant,
+) -> BTreeMap<ClusterId, LinkMeasurement> {
     let mut best: BTreeMap<ClusterId, LinkMeasurement> = BTreeMap::new();
     let rank = |link: &LinkMeasurement| {
-        let round_trip = link.round_trip.map_or(Duration::MAX, |percentiles| percentiles.p50);
+        let round_trip = link
+            .round_trip
+            .map_or(Duration::MAX, |percentiles| percentiles.p50);
         (!link.reachable, !link.relays.is_empty(), round_trip)
     };
     for report in reports.values().filter(|report| report.is_current(now)) {
@@ -162,7 +175,10 @@ pub fn best_measurements(reports: &ProbeReports, now: Instant) -> BTreeMap<Clust
 /// The east-west gateways of reachable clusters that a current report names as unreachable.
 pub fn unreachable_gateways(reports: &ProbeReports, now: Instant) -> UnreachableGateways {
     let current = reports.values().filter(|report| report.is_current(now));
-    current.flat_map(|report| &report.unreachable).cloned().collect()
+    current
+        .flat_map(|report| &report.unreachable)
+        .cloned()
+        .collect()
 }
 
 /// The best measurements and the probes of all gateways, for the servers.
@@ -170,17 +186,35 @@ pub fn link_samples(all: &Probes, now: Instant) -> BTreeMap<ClusterId, LinkSampl
     let reports = &all.reports.borrow();
     let micros = |time: Duration| u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
     let sample = |(cluster, link): (ClusterId, LinkMeasurement)| {
-        let totals = reports.values().filter_map(|report| report.totals.get(&cluster));
+        let totals = reports
+            .values()
+            .filter_map(|report| report.totals.get(&cluster));
         let sum = |index: usize| {
-            totals.clone().filter_map(|total| total.get(index)).fold(0_u64, |sum, n| sum.saturating_add(*n))
+            totals
+                .clone()
+                .filter_map(|total| total.get(index))
+                .fold(0_u64, |sum, n| sum.saturating_add(*n))
         };
-        let round_trip_micros =
-            link.round_trip.map(|Percentiles { p50, p90, p99 }| [p50, p90, p99].map(micros));
+        let round_trip_micros = link
+            .round_trip
+            .map(|Percentiles { p50, p90, p99 }| [p50, p90, p99].map(micros));
         let (probes, lost) = (sum(0), sum(1));
         let last_minute = all.traffic.last_minute(&cluster);
-        (cluster, LinkSample { reachable: link.reachable, round_trip_micros, probes, lost, last_minute })
+        (
+            cluster,
+            LinkSample {
+                reachable: link.reachable,
+                round_trip_micros,
+                probes,
+                lost,
+                last_minute,
+            },
+        )
     };
-    best_measurements(reports, now).into_iter().map(sample).collect()
+    best_measurements(reports, now)
+        .into_iter()
+        .map(sample)
+        .collect()
 }
 
 /// Gateways that do not count their probes report zero failures, and are believed.
@@ -207,10 +241,20 @@ fn to_measurement(probed: wire::ProbedCluster) -> Result<(ClusterId, LinkMeasure
     });
     let loss_percent = u8::try_from(probed.lost_percent.min(100)).unwrap_or(100);
     let relay = |relay: &wire::ProbedRelay| Ok((relay.cluster.parse()?, micros(relay.p50_micros)));
-    let relays = probed.relays.iter().take(MAX_RELAYS).map(relay).collect::<Result<_, InvalidId>>()?;
+    let relays = probed
+        .relays
+        .iter()
+        .take(MAX_RELAYS)
+        .map(relay)
+        .collect::<Result<_, InvalidId>>()?;
     Ok((
         probed.cluster.parse()?,
-        LinkMeasurement { reachable: probed.answers, round_trip, loss_percent, relays },
+        LinkMeasurement {
+            reachable: probed.answers,
+            round_trip,
+            loss_percent,
+            relays,
+        },
     ))
 }
 
@@ -236,41 +280,81 @@ mod tests {
         let probes = Probes::default();
         let west: ClusterId = "west".parse().unwrap();
         let best = |probes: &Probes| {
-            best_measurements(&probes.subscribe().borrow(), Instant::now()).get(&west).cloned()
+            best_measurements(&probes.subscribe().borrow(), Instant::now())
+                .get(&west)
+                .cloned()
         };
         assert_eq!(best(&probes), None);
-        probes.record("a", vec![probed("west", false, 0)], None).unwrap();
+        probes
+            .record("a", vec![probed("west", false, 0)], None)
+            .unwrap();
         assert!(!best(&probes).unwrap().reachable);
-        probes.record("b", vec![probed("west", true, 900)], None).unwrap();
-        probes.record("c", vec![probed("west", true, 300)], None).unwrap();
+        probes
+            .record("b", vec![probed("west", true, 900)], None)
+            .unwrap();
+        probes
+            .record("c", vec![probed("west", true, 300)], None)
+            .unwrap();
         let nearest = best(&probes).unwrap();
-        assert_eq!((nearest.reachable, nearest.round_trip.unwrap().p50), (true, Duration::from_micros(300)));
+        assert_eq!(
+            (nearest.reachable, nearest.round_trip.unwrap().p50),
+            (true, Duration::from_micros(300))
+        );
 
         tokio::time::advance(REPORT_LIFETIME / 2).await;
-        probes.record("a", vec![probed("west", false, 0)], None).unwrap();
+        probes
+            .record("a", vec![probed("west", false, 0)], None)
+            .unwrap();
         tokio::time::advance(REPORT_LIFETIME / 2).await;
-        assert!(!best(&probes).unwrap().reachable, "the reports of b and c have expired");
+        assert!(
+            !best(&probes).unwrap().reachable,
+            "the reports of b and c have expired"
+        );
         let expiry = || next_expiry(&probes.subscribe().borrow(), Instant::now());
         assert_eq!(expiry(), Some(Instant::now() + REPORT_LIFETIME / 2));
         tokio::time::advance(REPORT_LIFETIME).await;
-        assert_eq!(expiry(), None, "an expired report must not wake the planner again");
+        assert_eq!(
+            expiry(),
+            None,
+            "an expired report must not wake the planner again"
+        );
     }
 
     #[test]
     fn unreachable_address_belongs_to_the_cluster_that_claims_it() {
         let (probes, address) = (Probes::default(), "192.0.2.1:15443");
-        let liar = wire::ProbedCluster { unreachable: vec![address.to_owned()], ..probed("liar", true, 300) };
-        probes.record("a", vec![liar, probed("west", true, 300)], None).unwrap();
+        let liar = wire::ProbedCluster {
+            unreachable: vec![address.to_owned()],
+            ..probed("liar", true, 300)
+        };
+        probes
+            .record("a", vec![liar, probed("west", true, 300)], None)
+            .unwrap();
         let unreachable = unreachable_gateways(&probes.subscribe().borrow(), Instant::now());
-        assert_eq!(unreachable, [("liar".parse().unwrap(), address.parse().unwrap())].into());
+        assert_eq!(
+            unreachable,
+            [("liar".parse().unwrap(), address.parse().unwrap())].into()
+        );
     }
 
     #[test]
     fn first_failed_probes_of_a_gateway_do_not_count() {
         let probes = Probes::default();
         for (lost, expected) in [(1, 0), (2, 0), (3, 1)] {
-            probes.record("a", vec![wire::ProbedCluster { lost, ..probed("west", false, 0) }], None).unwrap();
-            assert_eq!(best_measurements(&probes.subscribe().borrow(), Instant::now()).len(), expected);
+            probes
+                .record(
+                    "a",
+                    vec![wire::ProbedCluster {
+                        lost,
+                        ..probed("west", false, 0)
+                    }],
+                    None,
+                )
+                .unwrap();
+            assert_eq!(
+                best_measurements(&probes.subscribe().borrow(), Instant::now()).len(),
+                expected
+            );
         }
     }
 
@@ -278,9 +362,15 @@ mod tests {
     fn invalid_probe_report_is_rejected() {
         let probes = Probes::default();
         let many = vec![probed("west", true, 1); MAX_LINKS + 1];
-        assert_eq!(probes.record("a", many, None), Err(InvalidProbeReport::TooMany(MAX_LINKS + 1)));
+        assert_eq!(
+            probes.record("a", many, None),
+            Err(InvalidProbeReport::TooMany(MAX_LINKS + 1))
+        );
         let unnamed = vec![probed("", true, 1)];
-        assert!(matches!(probes.record("a", unnamed, None), Err(InvalidProbeReport::Cluster(_))));
+        assert!(matches!(
+            probes.record("a", unnamed, None),
+            Err(InvalidProbeReport::Cluster(_))
+        ));
         assert!(probes.subscribe().borrow().is_empty());
     }
 }

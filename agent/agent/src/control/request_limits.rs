@@ -49,7 +49,12 @@ pub struct RequestLimits {
 
 impl RequestLimits {
     /// Registers the metric `limited_requests`.
-    pub fn new(mesh: MeshReceiver, counts: RequestCounts, clock: Clock, registry: &mut Registry) -> Self {
+    pub fn new(
+        mesh: MeshReceiver,
+        counts: RequestCounts,
+        clock: Clock,
+        registry: &mut Registry,
+    ) -> Self {
         let requests = Family::<[(&'static str, &'static str); 1], Metric>::default();
         for result in ["allowed", "refused", "unknown"] {
             drop(requests.get_or_create(&[("result", result)]));
@@ -59,7 +64,13 @@ impl RequestLimits {
             "Requests with a global rate limit, by result. Unknown: the request count was unavailable",
             requests.clone(),
         );
-        Self { mesh, counts, clock, leader: watch::channel(None).1, requests }
+        Self {
+            mesh,
+            counts,
+            clock,
+            leader: watch::channel(None).1,
+            requests,
+        }
     }
 
     /// Lets the leader count the requests of this replica.
@@ -73,10 +84,21 @@ impl RequestLimits {
         let mut mesh = self.mesh.clone();
         loop {
             let limits = |policies: &SecurityPolicies| {
-                let mut policies = policies.limits.values().flat_map(|policies| policies.values());
-                policies.any(|policy| policy.limits.iter().any(|limit| limit.scope == LimitScope::ClusterSet))
+                let mut policies = policies
+                    .limits
+                    .values()
+                    .flat_map(|policies| policies.values());
+                policies.any(|policy| {
+                    policy
+                        .limits
+                        .iter()
+                        .any(|limit| limit.scope == LimitScope::ClusterSet)
+                })
             };
-            let needed = mesh.borrow_and_update().as_ref().is_some_and(|mesh| limits(&mesh.ir.policies.all));
+            let needed = mesh
+                .borrow_and_update()
+                .as_ref()
+                .is_some_and(|mesh| limits(&mesh.ir.policies.all));
             self.counts.set_needed(needed);
             tokio::select! {
                 changed = mesh.changed() => if changed.is_err() { return },
@@ -97,7 +119,9 @@ impl RequestLimits {
         caller: Option<&str>,
     ) -> Result<CountRequest, Status> {
         let (now, mesh) = ((self.clock)(), self.mesh.borrow().clone());
-        let Some(mesh) = mesh else { return Err(Status::unavailable("the policies are not known yet")) };
+        let Some(mesh) = mesh else {
+            return Err(Status::unavailable("the policies are not known yet"));
+        };
         let (mut limits, mut namespace) = (Vec::new(), caller);
         for descriptor in descriptors {
             let value = |name: &str| {
@@ -106,15 +130,27 @@ impl RequestLimits {
             };
             let id = value("header_match");
             // A policy that was just deleted limits nothing.
-            let Some((name, limit)) = find(&mesh.ir.policies.all, id, caller) else { continue };
+            let Some((name, limit)) = find(&mesh.ir.policies.all, id, caller) else {
+                continue;
+            };
             namespace = namespace.or_else(|| id.split('/').next());
             let is_shared = limit.scope == LimitScope::ClusterSet;
             let interval = u64::try_from(limit.interval.as_millis()).unwrap_or(u64::MAX);
             let counter = Counter::new(&name, value("client"), interval, now);
-            let count = RequestCount { counter, requests: limit.requests.get().into() };
-            limits.push(Limit { count: Some((&count).into()), is_shared, is_strict: limit.is_strict });
+            let count = RequestCount {
+                counter,
+                requests: limit.requests.get().into(),
+            };
+            limits.push(Limit {
+                count: Some((&count).into()),
+                is_shared,
+                is_strict: limit.is_strict,
+            });
         }
-        Ok(CountRequest { limits, namespace: namespace.unwrap_or_default().to_owned() })
+        Ok(CountRequest {
+            limits,
+            namespace: namespace.unwrap_or_default().to_owned(),
+        })
     }
 
     /// Without a leader, each replica applies the limits to its own requests.
@@ -124,7 +160,9 @@ impl RequestLimits {
             match timeout(LEADER_TIMEOUT, leader.count(request.clone())).await {
                 Ok(Ok(response)) => {
                     let until = response.into_inner().denied_until_unix_millis;
-                    return Ok(until.map_or(Counted::Allowed, |until| Counted::Refused(UnixMillis(until))));
+                    return Ok(until.map_or(Counted::Allowed, |until| {
+                        Counted::Refused(UnixMillis(until))
+                    }));
                 }
                 Ok(Err(status)) if status.code() == StatusCode::ResourceExhausted => {
                     return Ok(Counted::Full);
@@ -137,17 +175,29 @@ impl RequestLimits {
 
     /// Counts a request in this replica, unless a limit is reached.
     pub(crate) fn count_locally(&self, request: CountRequest) -> Result<Counted, Status> {
-        let convert = |Limit { count, is_shared, is_strict }| {
+        let convert = |Limit {
+                           count,
+                           is_shared,
+                           is_strict,
+                       }| {
             if is_shared && is_strict && !self.counts.is_current() {
-                return Err(Status::unavailable("the requests to other clusters are not known"));
+                return Err(Status::unavailable(
+                    "the requests to other clusters are not known",
+                ));
             }
             let count = count.and_then(|count| RequestCount::try_from(count).ok());
             let RequestCount { counter, requests } =
                 count.ok_or_else(|| Status::invalid_argument("limits.count"))?;
             Ok((counter, requests, is_shared))
         };
-        let limits: Vec<_> = request.limits.into_iter().map(convert).collect::<Result<_, _>>()?;
-        Ok(self.counts.count(&request.namespace, &limits, (self.clock)()))
+        let limits: Vec<_> = request
+            .limits
+            .into_iter()
+            .map(convert)
+            .collect::<Result<_, _>>()?;
+        Ok(self
+            .counts
+            .count(&request.namespace, &limits, (self.clock)()))
     }
 }
 
@@ -163,7 +213,9 @@ fn find<'a>(
     let counters = match caller.filter(|caller| *caller != namespace) {
         Some(_) if !policies.root.contains(namespace) => return None,
         // Any pod can claim to be a gateway, and must not use up the limits of the gateways in other namespaces.
-        Some(caller) if policy.selection.labels().is_none_or(selects_gateways) => format!("{id}/{caller}"),
+        Some(caller) if policy.selection.labels().is_none_or(selects_gateways) => {
+            format!("{id}/{caller}")
+        }
         _ => id.to_owned(),
     };
     Some((counters, policy.limits.get(index.parse::<usize>().ok()?)?))
@@ -175,13 +227,22 @@ impl RateLimitService for RequestLimits {
         &self,
         request: Request<RateLimitRequest>,
     ) -> Result<Response<RateLimitResponse>, Status> {
-        let caller = request.extensions().get::<ProxyAccount>().map(|workload| workload.namespace.as_str());
-        let decision =
-            async { self.decide(self.find_limits(&request.get_ref().descriptors, caller)?).await }.await;
+        let caller = request
+            .extensions()
+            .get::<ProxyAccount>()
+            .map(|workload| workload.namespace.as_str());
+        let decision = async {
+            self.decide(self.find_limits(&request.get_ref().descriptors, caller)?)
+                .await
+        }
+        .await;
         let response = match decision.inspect_err(|_| self.count("unknown"))? {
             Counted::Allowed => {
                 self.count("allowed");
-                RateLimitResponse { overall_code: Code::Ok.into(), ..RateLimitResponse::default() }
+                RateLimitResponse {
+                    overall_code: Code::Ok.into(),
+                    ..RateLimitResponse::default()
+                }
             }
             Counted::Refused(until) => {
                 self.count("refused");
@@ -197,7 +258,9 @@ impl RateLimitService for RequestLimits {
             }
             Counted::Full => {
                 self.count("unknown");
-                return Err(Status::resource_exhausted("there are too many clients to count"));
+                return Err(Status::resource_exhausted(
+                    "there are too many clients to count",
+                ));
             }
         };
         Ok(Response::new(response))
@@ -206,6 +269,8 @@ impl RateLimitService for RequestLimits {
 
 impl fmt::Debug for RequestLimits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RequestLimits").field("counts", &self.counts).finish_non_exhaustive()
+        f.debug_struct("RequestLimits")
+            .field("counts", &self.counts)
+            .finish_non_exhaustive()
     }
 }

@@ -35,7 +35,10 @@ impl ReviewQueues {
 
     fn enter(&self, source: IpAddr) -> (Arc<Semaphore>, Caller<'_>) {
         let mut queues = self.lock();
-        let new = || Queue { permits: Arc::new(Semaphore::new(MAX_REVIEWS)), callers: 0 };
+        let new = || Queue {
+            permits: Arc::new(Semaphore::new(MAX_REVIEWS)),
+            callers: 0,
+        };
         let queue = queues.entry(source).or_insert_with(new);
         queue.callers += 1;
         (Arc::clone(&queue.permits), Caller(self, source))

@@ -53,7 +53,13 @@ impl GatewayControlService {
         reports: GatewayReports,
         stop: CancellationToken,
     ) -> Self {
-        Self { config, issuer, reports, stop, has_assigned_ports: false }
+        Self {
+            config,
+            issuer,
+            reports,
+            stop,
+            has_assigned_ports: false,
+        }
     }
 }
 
@@ -78,7 +84,8 @@ impl Watch {
             return None;
         }
         let (stop, sent) = (self.stop.clone(), self.sent);
-        let is_new = |next: &Option<PublishedIr>| next.as_ref().is_some_and(|next| next.sequence != sent);
+        let is_new =
+            |next: &Option<PublishedIr>| next.as_ref().is_some_and(|next| next.sequence != sent);
         let next = tokio::select! {
             biased;
             () = stop.cancelled() => return None,
@@ -87,7 +94,15 @@ impl Watch {
         };
         let next = match next {
             Ok(next) => next,
-            Err(status) => return Some((Err(status), Self { ended: true, ..self })),
+            Err(status) => {
+                return Some((
+                    Err(status),
+                    Self {
+                        ended: true,
+                        ..self
+                    },
+                ));
+            }
         };
         self.sent = next.sequence;
         let message = self.encoder.encode(&next.ir.clusterset);
@@ -124,15 +139,34 @@ impl GatewayControl for GatewayControlService {
             None => future::pending().boxed(),
         };
         let request = request.into_inner();
-        let (name, accepts_patches) = (check_name(request.gateway.clone())?, request.accepts_patches);
+        let (name, accepts_patches) = (
+            check_name(request.gateway.clone())?,
+            request.accepts_patches,
+        );
         if request.version.len() > MAX_NAME_BYTES {
-            return Err(Status::invalid_argument(format!("version: more than {MAX_NAME_BYTES} bytes")));
+            return Err(Status::invalid_argument(format!(
+                "version: more than {MAX_NAME_BYTES} bytes"
+            )));
         }
-        let record = self.reports.gateways.open_watch(&name, request).ok_or_else(too_many_gateways)?;
-        let (config, encoder) =
-            (self.config.clone(), ConfigEncoder::new(accepts_patches, self.has_assigned_ports));
+        let record = self
+            .reports
+            .gateways
+            .open_watch(&name, request)
+            .ok_or_else(too_many_gateways)?;
+        let (config, encoder) = (
+            self.config.clone(),
+            ConfigEncoder::new(accepts_patches, self.has_assigned_ports),
+        );
         let stop = self.stop.clone();
-        let watch = Watch { config, stop, revoked, ended: false, record, encoder, sent: 0 };
+        let watch = Watch {
+            config,
+            stop,
+            revoked,
+            ended: false,
+            record,
+            encoder,
+            sent: 0,
+        };
         Ok(Response::new(Box::pin(stream::unfold(watch, Watch::next))))
     }
 
@@ -140,15 +174,22 @@ impl GatewayControl for GatewayControlService {
         &self,
         request: Request<wire::ReportRequest>,
     ) -> Result<Response<wire::ReportResponse>, Status> {
-        let wire::ReportRequest { gateway, version, problems, authority, drained_connections } =
-            request.into_inner();
+        let wire::ReportRequest {
+            gateway,
+            version,
+            problems,
+            authority,
+            drained_connections,
+        } = request.into_inner();
         let drained = connections_from_wire(drained_connections)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         // Gateways of earlier versions do not report their CA.
         let ca = authority.try_into().ok().map(CaId);
         let name = check_name(gateway)?;
         if version.len() > MAX_NAME_BYTES {
-            return Err(Status::invalid_argument(format!("version: more than {MAX_NAME_BYTES} bytes")));
+            return Err(Status::invalid_argument(format!(
+                "version: more than {MAX_NAME_BYTES} bytes"
+            )));
         }
         if !problems.is_empty() {
             tracing::warn!(
@@ -158,7 +199,11 @@ impl GatewayControl for GatewayControlService {
                 "gateway could not apply its whole configuration"
             );
         }
-        if self.reports.gateways.report(&name, version, problems, ca, drained) {
+        if self
+            .reports
+            .gateways
+            .report(&name, version, problems, ca, drained)
+        {
             Ok(Response::new(wire::ReportResponse {}))
         } else {
             Err(too_many_gateways())
@@ -170,7 +215,10 @@ impl GatewayControl for GatewayControlService {
         request: Request<wire::ProbedRequest>,
     ) -> Result<Response<wire::ProbedResponse>, Status> {
         let wire::ProbedRequest { gateway, clusters } = request.into_inner();
-        let recorded = self.reports.probes.record(&check_name(gateway)?, clusters, None);
+        let recorded = self
+            .reports
+            .probes
+            .record(&check_name(gateway)?, clusters, None);
         recorded.map_err(|error| Status::invalid_argument(error.to_string()))?;
         Ok(Response::new(wire::ProbedResponse {}))
     }
@@ -181,12 +229,22 @@ impl GatewayControl for GatewayControlService {
     ) -> Result<Response<wire::CalledResponse>, Status> {
         // The request does not name the gateway, so its connection identifies it.
         let extensions = request.extensions();
-        let peer = (extensions.get::<TlsPeer>().map(|peer| peer.address), extensions.get::<LocalPeer>());
+        let peer = (
+            extensions.get::<TlsPeer>().map(|peer| peer.address),
+            extensions.get::<LocalPeer>(),
+        );
         let name = &format!("{peer:?}");
         let report = TrafficReport::try_from(request.into_inner())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let traffic = &self.reports.traffic;
-        traffic.demand().record_traffic(Reporter { namespace: "", name, interval: PROXY_INTERVAL }, &report);
+        traffic.demand().record_traffic(
+            Reporter {
+                namespace: "",
+                name,
+                interval: PROXY_INTERVAL,
+            },
+            &report,
+        );
         traffic.add(&report);
         Ok(Response::new(wire::CalledResponse {}))
     }
@@ -194,7 +252,9 @@ impl GatewayControl for GatewayControlService {
 
 fn check_name(name: String) -> Result<String, Status> {
     if name.is_empty() || name.len() > MAX_NAME_BYTES {
-        return Err(Status::invalid_argument(format!("gateway: 1 to {MAX_NAME_BYTES} bytes are allowed")));
+        return Err(Status::invalid_argument(format!(
+            "gateway: 1 to {MAX_NAME_BYTES} bytes are allowed"
+        )));
     }
     Ok(name)
 }

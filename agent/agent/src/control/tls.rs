@@ -88,8 +88,16 @@ pub(super) struct Tls {
 
 impl TlsListener {
     pub(super) async fn bind(self, registry: &mut Registry) -> Result<Tls, TlsListenError> {
-        let Self { listen, identity, reviewer, accounts, mesh, pod_conditions, node_namespace, machines } =
-            self;
+        let Self {
+            listen,
+            identity,
+            reviewer,
+            accounts,
+            mesh,
+            pod_conditions,
+            node_namespace,
+            machines,
+        } = self;
         let config = server_config(identity)?;
         let control = registry.sub_registry_with_prefix("isthmus_agent_control");
         let metrics = HandshakeMetrics::register(control);
@@ -112,8 +120,9 @@ impl TlsListener {
         Ok(Tls {
             incoming: incoming.limit_clients(limits(MAX_UNAUTHENTICATED, MAX_CONNECTIONS)),
             local_addr,
-            machines: machines
-                .map(|incoming| incoming.limit_clients(limits(MAX_UNAUTHENTICATED_MACHINES, MAX_MACHINES))),
+            machines: machines.map(|incoming| {
+                incoming.limit_clients(limits(MAX_UNAUTHENTICATED_MACHINES, MAX_MACHINES))
+            }),
             authorizer,
             mesh,
             pod_conditions,

@@ -35,30 +35,43 @@ pub(super) async fn serve_tls(
     status: XdsStatus,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
-    let Tls { incoming, authorizer, mesh, pod_conditions, node_namespace, machines, .. } = tls;
+    let Tls {
+        incoming,
+        authorizer,
+        mesh,
+        pod_conditions,
+        node_namespace,
+        machines,
+        ..
+    } = tls;
     let all_accounts = || authorizer.for_all_accounts();
     let (mesh, limits) = mesh.unzip();
-    let nodes = mesh.clone().zip(pod_conditions).map(|(mesh, conditions)| NodeControlService {
-        namespace: node_namespace,
-        mesh,
-        gateways: control.clone(),
-        status,
-        conditions,
-        stop: stop.child_token(),
-    });
+    let nodes = mesh
+        .clone()
+        .zip(pod_conditions)
+        .map(|(mesh, conditions)| NodeControlService {
+            namespace: node_namespace,
+            mesh,
+            gateways: control.clone(),
+            status,
+            conditions,
+            stop: stop.child_token(),
+        });
     let xds = mesh.map(|mesh| xds.with_mesh(mesh));
-    let stats = xds
-        .as_ref()
-        .map(|xds| MetricsServiceServer::new(xds.stats(traffic)).max_decoding_message_size(MAX_STATS_BYTES));
-    let plaintext = xds.is_some().then(|| AccessLogServiceServer::new(plaintext));
+    let stats = xds.as_ref().map(|xds| {
+        MetricsServiceServer::new(xds.stats(traffic)).max_decoding_message_size(MAX_STATS_BYTES)
+    });
+    let plaintext = xds
+        .is_some()
+        .then(|| AccessLogServiceServer::new(plaintext));
     let limits = limits.map(RateLimitServiceServer::new);
     let sidecars = xds.map(|xds| AdsService::new(xds, MAX_REQUEST_BYTES));
     let control = GatewayControlServer::new(control)
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
-    let directory = nodes
-        .clone()
-        .map(|nodes| AuthorizedService::new(MachineDirectoryServer::new(nodes), authorizer.clone()));
+    let directory = nodes.clone().map(|nodes| {
+        AuthorizedService::new(MachineDirectoryServer::new(nodes), authorizer.clone())
+    });
     let node_control = |nodes, authorizer| {
         AuthorizedService::new(
             NodeControlServer::new(nodes).max_decoding_message_size(MAX_REQUEST_BYTES),
@@ -66,7 +79,9 @@ pub(super) async fn serve_tls(
         )
     };
     let for_machines = async {
-        let Some((incoming, nodes)) = machines.zip(nodes.clone()) else { return Ok(()) };
+        let Some((incoming, nodes)) = machines.zip(nodes.clone()) else {
+            return Ok(());
+        };
         let authorizer = authorizer.with_reviewer(Arc::new(MachineReviewer::new(&nodes)));
         server()
             .add_service(node_control(nodes, authorizer))
@@ -76,10 +91,18 @@ pub(super) async fn serve_tls(
     let for_pods = server()
         .add_optional_service(directory)
         .add_service(AuthorizedService::new(control, authorizer.clone()))
-        .add_optional_service(sidecars.map(|service| AuthorizedService::new(service, all_accounts())))
-        .add_optional_service(nodes.clone().map(|nodes| node_control(nodes, all_accounts())))
+        .add_optional_service(
+            sidecars.map(|service| AuthorizedService::new(service, all_accounts())),
+        )
+        .add_optional_service(
+            nodes
+                .clone()
+                .map(|nodes| node_control(nodes, all_accounts())),
+        )
         .add_optional_service(stats.map(|service| AuthorizedService::new(service, all_accounts())))
-        .add_optional_service(plaintext.map(|service| AuthorizedService::new(service, all_accounts())))
+        .add_optional_service(
+            plaintext.map(|service| AuthorizedService::new(service, all_accounts())),
+        )
         .add_optional_service(limits.map(|service| AuthorizedService::new(service, all_accounts())))
         .serve_with_incoming_shutdown(incoming, stop.cancelled());
     tokio::try_join!(for_pods, for_machines).map(drop)

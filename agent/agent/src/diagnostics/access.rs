@@ -28,7 +28,11 @@ const MAX_PAIRS: usize = 100_000;
 /// The SPIFFE id of a client; `None` without mTLS.
 fn client(ir: &Ir, text: &str) -> Result<Option<SpiffeId>, String> {
     let (own, domains) = (&ir.trust().trust_domain, &ir.trust().cluster_domains);
-    let parse = |id: &str| id.parse().map(Some).map_err(|error| format!("{id} is no client: {error}"));
+    let parse = |id: &str| {
+        id.parse()
+            .map(Some)
+            .map_err(|error| format!("{id} is no client: {error}"))
+    };
     if text == NONE {
         return Ok(None);
     }
@@ -40,15 +44,17 @@ fn client(ir: &Ir, text: &str) -> Result<Option<SpiffeId>, String> {
     };
     let domain = |cluster: &str| {
         let found = domains.iter().find(|(_, known)| known.as_str() == cluster);
-        found.map(|(domain, _)| domain).ok_or_else(|| format!("there is no cluster {cluster}"))
+        found
+            .map(|(domain, _)| domain)
+            .ok_or_else(|| format!("there is no cluster {cluster}"))
     };
     match text.split('/').collect::<Vec<_>>().as_slice() {
         [cluster, NONE] if let Ok(domain) = domain(cluster) => Ok(Some(gateway_id(domain))),
         [namespace, account] => id(own, namespace, account),
         [cluster, namespace, account] => id(domain(cluster)?, namespace, account),
-        _ => {
-            Err(format!("{text:?} is no client: use CLUSTER/NAMESPACE/SERVICE-ACCOUNT, a SPIFFE id, or none"))
-        }
+        _ => Err(format!(
+            "{text:?} is no client: use CLUSTER/NAMESPACE/SERVICE-ACCOUNT, a SPIFFE id, or none"
+        )),
     }
 }
 
@@ -69,7 +75,9 @@ fn decisions(
             Verdict::Denied => "refused",
             Verdict::Depends => "depends",
         };
-        pods.entry((reason, verdict, enforced_by)).or_default().insert(target.address);
+        pods.entry((reason, verdict, enforced_by))
+            .or_default()
+            .insert(target.address);
     }
     let render = |((reason, verdict, enforced_by), pods): (
         (String, &str, Option<&str>),
@@ -81,24 +89,43 @@ fn decisions(
 }
 
 /// The decisions for one service.
-pub(super) fn check(ir: &Ir, service: &ServiceId, name: &str, traffic: Traffic<'_>) -> Result<Value, String> {
+pub(super) fn check(
+    ir: &Ir,
+    service: &ServiceId,
+    name: &str,
+    traffic: Traffic<'_>,
+) -> Result<Value, String> {
     let client = client(ir, name)?;
     let host = Domain::Cluster.host(service);
-    let ports = ir.local_ports.iter().filter(|(id, _)| id.service == *service).map(|(id, port)| {
-        let pods = decisions(ir, port, id, client.as_ref(), traffic);
-        json!({ "port": id.port, "protocol": port.app.to_string(), "decisions": pods })
-    });
+    let ports = ir
+        .local_ports
+        .iter()
+        .filter(|(id, _)| id.service == *service)
+        .map(|(id, port)| {
+            let pods = decisions(ir, port, id, client.as_ref(), traffic);
+            json!({ "port": id.port, "protocol": port.app.to_string(), "decisions": pods })
+        });
     Ok(json!({ "host": host, "client": client, "ports": ports.collect::<Vec<_>>() }))
 }
 
 /// The decisions for all services. Without names of clients, for those of the cluster.
 pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
-    let mut clients: BTreeSet<Option<SpiffeId>> =
-        names.iter().map(|name| client(ir, name)).collect::<Result<_, _>>()?;
+    let mut clients: BTreeSet<Option<SpiffeId>> = names
+        .iter()
+        .map(|name| client(ir, name))
+        .collect::<Result<_, _>>()?;
     if clients.is_empty() {
-        clients = ir.workloads.peers().map(|(_, pod)| Some(pod.id.clone())).chain([None]).collect();
+        clients = ir
+            .workloads
+            .peers()
+            .map(|(_, pod)| Some(pod.id.clone()))
+            .chain([None])
+            .collect();
     }
-    let pairs = ir.local_ports.iter().flat_map(|pair| clients.iter().map(move |client| (pair, client)));
+    let pairs = ir
+        .local_ports
+        .iter()
+        .flat_map(|pair| clients.iter().map(move |client| (pair, client)));
     let render = |((id, port), client): ((&ServicePortId, &PortEndpoints), &Option<SpiffeId>)| {
         let pods = decisions(ir, port, id, client.as_ref(), Traffic::default());
         json!({ "service": id.to_string(), "client": client, "decisions": pods })
@@ -109,36 +136,66 @@ pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
 /// The authorization rules for the pods of exported services, for the federation servers. Long lists are cut.
 pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
     let all = &ir.policies.all;
-    let exported: BTreeSet<&ServiceId> = ir.clusterset.exports.keys().map(|id| &id.service).collect();
+    let exported: BTreeSet<&ServiceId> =
+        ir.clusterset.exports.keys().map(|id| &id.service).collect();
     let mut labels: BTreeMap<&ServiceId, BTreeSet<_>> = BTreeMap::new();
-    for (id, port) in ir.local_ports.iter().filter(|(id, _)| exported.contains(&id.service)) {
-        let pods = port.endpoints().filter_map(|target| ir.workloads.peer(target.address.ip()));
-        labels.entry(&id.service).or_default().extend(pods.map(|pod| &*pod.labels));
+    for (id, port) in ir
+        .local_ports
+        .iter()
+        .filter(|(id, _)| exported.contains(&id.service))
+    {
+        let pods = port
+            .endpoints()
+            .filter_map(|target| ir.workloads.peer(target.address.ip()));
+        labels
+            .entry(&id.service)
+            .or_default()
+            .extend(pods.map(|pod| &*pod.labels));
     }
     let mut rules = Vec::new();
     for (service, labels) in labels {
         let mut seen = BTreeSet::new();
-        for workload in labels.into_iter().map(|labels| PolicyTarget::Pod(Some(labels))) {
+        for workload in labels
+            .into_iter()
+            .map(|labels| PolicyTarget::Pod(Some(labels)))
+        {
             let local = all.select(&all.rules, &service.namespace, workload);
             let shared = all.select_shared(&service.namespace, workload);
-            let attached = all.in_scope(&all.rules, &service.namespace).filter(|(namespace, _, policy)| {
-                *namespace == service.namespace.as_str()
-                    && policy.selection.services().iter().any(|name| name == service.name.as_str())
-            });
-            for (namespace, name, policy) in local.into_iter().chain(shared).flatten().chain(attached) {
+            let attached =
+                all.in_scope(&all.rules, &service.namespace)
+                    .filter(|(namespace, _, policy)| {
+                        *namespace == service.namespace.as_str()
+                            && policy
+                                .selection
+                                .services()
+                                .iter()
+                                .any(|name| name == service.name.as_str())
+                    });
+            for (namespace, name, policy) in
+                local.into_iter().chain(shared).flatten().chain(attached)
+            {
                 if seen.insert((namespace, name)) {
                     // A policy without rules has one line if it allows nothing.
                     let is_empty = policy.rules.is_empty() && policy.action == PolicyAction::Allow;
-                    let lines = policy.rules.iter().map(Some).chain(is_empty.then_some(None));
-                    rules.extend(
-                        lines.map(|rule| (&service.namespace, (service, (namespace, name, policy, rule)))),
-                    );
+                    let lines = policy
+                        .rules
+                        .iter()
+                        .map(Some)
+                        .chain(is_empty.then_some(None));
+                    rules.extend(lines.map(|rule| {
+                        (
+                            &service.namespace,
+                            (service, (namespace, name, policy, rule)),
+                        )
+                    }));
                 }
             }
         }
     }
     let groups = crate::report_limits::rules(rules).into_iter();
-    groups.map(|(service, rules)| (service.clone(), rules.into_iter().map(describe).collect())).collect()
+    groups
+        .map(|(service, rules)| (service.clone(), rules.into_iter().map(describe).collect()))
+        .collect()
 }
 
 fn describe(
@@ -147,8 +204,14 @@ fn describe(
     let dry_run = if policy.is_dry_run { " (dry run)" } else { "" };
     RouteRule {
         source: cut(&format!("AuthorizationPolicy {namespace}/{name}")),
-        clients: rule.map_or_else(|| "no client".to_owned(), |rule| cut(&rule.describe_clients())),
-        conditions: rule.map_or_else(|| "no request".to_owned(), |rule| cut(&rule.describe_requests())),
+        clients: rule.map_or_else(
+            || "no client".to_owned(),
+            |rule| cut(&rule.describe_clients()),
+        ),
+        conditions: rule.map_or_else(
+            || "no request".to_owned(),
+            |rule| cut(&rule.describe_requests()),
+        ),
         action: format!("{}{dry_run}", policy.action),
     }
 }

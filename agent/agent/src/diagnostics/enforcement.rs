@@ -6,7 +6,9 @@ use std::num::NonZeroU16;
 use agent_ambient::{Federation, Hop, Member};
 use agent_data_plane::{Admission, ServicePortId};
 use agent_ir::{Ir, Workload};
-use agent_policy::{Call, Connection, Decision, Decrypted, Domain, Sent, TcpPort, TlsHost, Verdict};
+use agent_policy::{
+    Call, Connection, Decision, Decrypted, Domain, Sent, TcpPort, TlsHost, Verdict,
+};
 use federation_model::{AppProtocol, SpiffeId};
 
 use super::request::ClientRequest;
@@ -30,7 +32,9 @@ pub(super) fn decide(
     let (trust, export) = (ir.trust(), ir.clusterset.exports.get(id));
     let own = &trust.trust_domain;
     let port = NonZeroU16::new(endpoint.port()).unwrap_or(id.port);
-    let request = traffic.request.map(|request| request.to(&Domain::Cluster.host(&id.service), id.port));
+    let request = traffic
+        .request
+        .map(|request| request.to(&Domain::Cluster.host(&id.service), id.port));
     let call = |client, is_tcp: bool| Call {
         client,
         port,
@@ -48,8 +52,14 @@ pub(super) fn decide(
     };
     // The Service of an ingress gateway has the name of its service account.
     if let Some(gateway) = ir.ingress(&id.service.to_string()) {
-        let call = call(None, !gateway.listeners.tcp.get(&port).is_some_and(serves_http));
-        return (ir.policies.get(&gateway.class).decide(own, call), Some("ingress"));
+        let call = call(
+            None,
+            !gateway.listeners.tcp.get(&port).is_some_and(serves_http),
+        );
+        return (
+            ir.policies.get(&gateway.class).decide(own, call),
+            Some("ingress"),
+        );
     }
     let remote = client.filter(|client| client.trust_domain() != own);
     let is_end_to_end = export.is_some_and(|export| export.is_end_to_end(&endpoint));
@@ -63,7 +73,10 @@ pub(super) fn decide(
         }),
     };
     if let Err(denial) = at_gateway {
-        return (decision(Verdict::Denied, &denial.to_string()), Some("gateway"));
+        return (
+            decision(Verdict::Denied, &denial.to_string()),
+            Some("gateway"),
+        );
     }
     let Some(pod) = ir.workloads.peer(endpoint.ip()) else {
         return match remote {
@@ -75,14 +88,27 @@ pub(super) fn decide(
                 None,
             ),
             Some(_) => (
-                decision(Verdict::Allowed, "the service is exported, and no AuthorizationPolicy denies it"),
+                decision(
+                    Verdict::Allowed,
+                    "the service is exported, and no AuthorizationPolicy denies it",
+                ),
                 Some("gateway"),
             ),
-            None => (decision(Verdict::Allowed, "the pod has no sidecar, so no policy applies"), None),
+            None => (
+                decision(
+                    Verdict::Allowed,
+                    "the pod has no sidecar, so no policy applies",
+                ),
+                None,
+            ),
         };
     };
     // A gateway that terminates mTLS sends plaintext to the pod.
-    let client = if remote.is_some() && !is_end_to_end { None } else { client };
+    let client = if remote.is_some() && !is_end_to_end {
+        None
+    } else {
+        client
+    };
     decide_at_pod(ir, pod, id, call(client, app == AppProtocol::Tcp))
 }
 
@@ -96,14 +122,24 @@ fn decide_at_pod(
     let Some(member) = Member::new(ir, pod) else {
         return (checks.decide(Some(service), call), Some("sidecar"));
     };
-    let federation = Federation { trust: checks.trust.clone(), exports: checks.exports.clone() };
-    let hop = if matches!(call.sent, Sent::Tcp) { Hop::NotHttp } else { Hop::ToWaypoint };
+    let federation = Federation {
+        trust: checks.trust.clone(),
+        exports: checks.exports.clone(),
+    };
+    let hop = if matches!(call.sent, Sent::Tcp) {
+        Hop::NotHttp
+    } else {
+        Hop::ToWaypoint
+    };
     let at_node = member.checks(&federation, hop).decide(Some(service), call);
     match &member.waypoint {
         Some(waypoint) if hop == Hop::ToWaypoint && at_node.verdict == Verdict::Allowed => {
             if waypoint.route.port.groups.is_empty() {
                 return (
-                    decision(Verdict::Denied, &format!("the waypoint {} has no ready pod", waypoint.name)),
+                    decision(
+                        Verdict::Denied,
+                        &format!("the waypoint {} has no ready pod", waypoint.name),
+                    ),
                     Some("node proxy"),
                 );
             }
@@ -114,15 +150,24 @@ fn decide_at_pod(
 }
 
 fn decision(verdict: Verdict, reason: &str) -> Decision {
-    Decision { verdict, reason: reason.to_owned() }
+    Decision {
+        verdict,
+        reason: reason.to_owned(),
+    }
 }
 
 fn serves_http(port: &TcpPort) -> bool {
     match port {
         TcpPort::Http(_) => true,
         TcpPort::Tcp(_) => false,
-        TcpPort::Tls(hosts) => {
-            hosts.values().any(|host| matches!(host, TlsHost::Terminate { then: Decrypted::Http(_), .. }))
-        }
+        TcpPort::Tls(hosts) => hosts.values().any(|host| {
+            matches!(
+                host,
+                TlsHost::Terminate {
+                    then: Decrypted::Http(_),
+                    ..
+                }
+            )
+        }),
     }
 }

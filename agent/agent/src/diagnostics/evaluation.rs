@@ -28,18 +28,22 @@ pub(super) fn evaluate<'a>(
     let destinations = |forward: &Forward| match requested {
         Some(backend) if forward.to.is_empty() => {
             let to = format!("{}:{}", backend.id.host(), backend.id.port.port);
-            vec![json!({ "to": to, "share": 1_000, "status": null, "targets": render_targets(backend) })]
+            vec![
+                json!({ "to": to, "share": 1_000, "status": null, "targets": render_targets(backend) }),
+            ]
         }
         _ => destinations(forward, |to| backend(to, rule?.kind.into())),
     };
     let (action, destinations) = match rule.map(|rule| rule.action.as_ref()) {
         Some(action @ Action::Forward(forward)) => (action.to_string(), destinations(forward)),
         Some(action) => (action.to_string(), Vec::new()),
-        None if has_rules || requested.is_none() => {
-            ("respond with status 404, because no rule matches".to_owned(), Vec::new())
-        }
+        None if has_rules || requested.is_none() => (
+            "respond with status 404, because no rule matches".to_owned(),
+            Vec::new(),
+        ),
         None => {
-            let action = "the requested service, because it has no rules for this client".to_owned();
+            let action =
+                "the requested service, because it has no rules for this client".to_owned();
             (action, destinations(&Forward::default()))
         }
     };

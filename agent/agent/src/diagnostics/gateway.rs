@@ -14,9 +14,21 @@ use super::request::ClientRequest;
 use super::service::render_rule;
 
 /// Each port, in the form of the page for services.
-pub(super) fn render(ingress: &IngressGateway, host: &Hostname, request: &ClientRequest) -> Vec<Value> {
-    let gateway = GatewayPage { ingress, host, request };
-    let tcp = ingress.listeners.tcp.iter().map(|(port, accepts)| gateway.tcp(*port, accepts));
+pub(super) fn render(
+    ingress: &IngressGateway,
+    host: &Hostname,
+    request: &ClientRequest,
+) -> Vec<Value> {
+    let gateway = GatewayPage {
+        ingress,
+        host,
+        request,
+    };
+    let tcp = ingress
+        .listeners
+        .tcp
+        .iter()
+        .map(|(port, accepts)| gateway.tcp(*port, accepts));
     let udp = ingress
         .listeners
         .udp
@@ -38,15 +50,28 @@ impl GatewayPage<'_> {
             TcpPort::Http(hosts) => self.http(port, "HTTP", hosts),
             TcpPort::Tcp(to) => self.forwarded(port, "TCP", RouteProtocol::Tcp, to),
             TcpPort::Tls(names) => match self.find(names) {
-                Some(TlsHost::Passthrough(to)) => self.forwarded(port, "TLS", RouteProtocol::Tls, to),
+                Some(TlsHost::Passthrough(to)) => {
+                    self.forwarded(port, "TLS", RouteProtocol::Tls, to)
+                }
                 Some(
-                    TlsHost::Terminate { then: Decrypted::Tcp(to), .. } | TlsHost::Mesh(Decrypted::Tcp(to)),
+                    TlsHost::Terminate {
+                        then: Decrypted::Tcp(to),
+                        ..
+                    }
+                    | TlsHost::Mesh(Decrypted::Tcp(to)),
                 ) => self.forwarded(port, "TLS", RouteProtocol::Tcp, to),
                 Some(
-                    TlsHost::Terminate { then: Decrypted::Http(hosts), .. }
+                    TlsHost::Terminate {
+                        then: Decrypted::Http(hosts),
+                        ..
+                    }
                     | TlsHost::Mesh(Decrypted::Http(hosts)),
                 ) => self.http(port, "HTTPS", hosts),
-                None => self.refused(port, "TLS", "close the connection, because no listener has this name"),
+                None => self.refused(
+                    port,
+                    "TLS",
+                    "close the connection, because no listener has this name",
+                ),
             },
         }
     }
@@ -62,28 +87,52 @@ impl GatewayPage<'_> {
         protocol: &str,
         hosts: &BTreeMap<Hostname, impl AsRef<PortRoutes>>,
     ) -> Value {
-        let Some(rules) = self.find(hosts).filter(|rules| !rules.as_ref().0.is_empty()) else {
-            return self.refused(port, protocol, "respond with status 404, because no route has this host");
+        let Some(rules) = self
+            .find(hosts)
+            .filter(|rules| !rules.as_ref().0.is_empty())
+        else {
+            return self.refused(
+                port,
+                protocol,
+                "respond with status 404, because no route has this host",
+            );
         };
         let request = self.request.to(self.host.as_str(), port);
         let rules = rules.as_ref();
-        let result = evaluation::evaluate(rules, self.request.client(), &request, None, |to, sent| {
-            self.ingress.backend(to, sent).map(AsRef::as_ref)
-        });
-        self.port(port, protocol, rules.0.iter().map(render_rule).collect(), result)
+        let result =
+            evaluation::evaluate(rules, self.request.client(), &request, None, |to, sent| {
+                self.ingress.backend(to, sent).map(AsRef::as_ref)
+            });
+        self.port(
+            port,
+            protocol,
+            rules.0.iter().map(render_rule).collect(),
+            result,
+        )
     }
 
-    fn forwarded(&self, port: NonZeroU16, protocol: &str, sent: RouteProtocol, to: &Targets) -> Value {
+    fn forwarded(
+        &self,
+        port: NonZeroU16,
+        protocol: &str,
+        sent: RouteProtocol,
+        to: &Targets,
+    ) -> Value {
         let destination = |(to, weight): &(_, u32)| WeightedDestination {
             to: Option::clone(to),
             weight: *weight,
             ..WeightedDestination::default()
         };
-        let forward = Forward { to: to.iter().map(destination).collect(), ..Forward::default() };
-        let destinations =
-            evaluation::destinations(&forward, |to| self.ingress.backend(to, sent).map(AsRef::as_ref));
+        let forward = Forward {
+            to: to.iter().map(destination).collect(),
+            ..Forward::default()
+        };
+        let destinations = evaluation::destinations(&forward, |to| {
+            self.ingress.backend(to, sent).map(AsRef::as_ref)
+        });
         let action = format!("forward the connection to {forward}");
-        let result = json!({ "rule": null, "skipped": [], "action": action, "destinations": destinations });
+        let result =
+            json!({ "rule": null, "skipped": [], "action": action, "destinations": destinations });
         self.port(port, protocol, Vec::new(), result)
     }
 

@@ -6,17 +6,18 @@ use serde_json::{Value, json};
 
 /// Each client and port of a pod, with the pod's identity and labels, which select PeerAuthentications.
 pub(super) fn render(ir: &Ir, clients: &PlaintextClients) -> Vec<Value> {
-    let render = |(client, target, ago): (std::net::IpAddr, std::net::SocketAddr, std::time::Duration)| {
-        // Invented ones, and those of deleted pods.
-        let pod = ir.workloads.peer(target.ip())?;
-        Some(json!({
-            "client": client,
-            "pod": target.ip(),
-            "port": target.port(),
-            "namespace": pod.id.namespace(),
-            "labels": pod.labels,
-            "seconds": ago.as_secs(),
-        }))
-    };
+    let render =
+        |(client, target, ago): (std::net::IpAddr, std::net::SocketAddr, std::time::Duration)| {
+            // Invented ones, and those of deleted pods.
+            let pod = ir.workloads.peer(target.ip())?;
+            Some(json!({
+                "client": client,
+                "pod": target.ip(),
+                "port": target.port(),
+                "namespace": pod.id.namespace(),
+                "labels": pod.labels,
+                "seconds": ago.as_secs(),
+            }))
+        };
     clients.list().into_iter().filter_map(render).collect()
 }

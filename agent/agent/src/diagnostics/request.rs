@@ -28,7 +28,10 @@ pub(super) struct ClientRequest {
 
 impl ClientRequest {
     /// Returns `None` without parameters.
-    pub(super) fn parse(parameters: &[(String, String)], pods: &Workloads) -> Result<Option<Self>, String> {
+    pub(super) fn parse(
+        parameters: &[(String, String)],
+        pods: &Workloads,
+    ) -> Result<Option<Self>, String> {
         let mut parsed = Self::default();
         (parsed.request.method, parsed.request.path) = ("GET".to_owned(), "/".to_owned());
         for (name, value) in parameters {
@@ -38,21 +41,32 @@ impl ClientRequest {
                 "path" if value.starts_with('/') => parsed.set_path(value),
                 "path" => return Err(invalid("a path that starts with /")),
                 "header" => {
-                    let (name, value) = value.split_once(':').ok_or_else(|| invalid("NAME: VALUE"))?;
+                    let (name, value) = value
+                        .split_once(':')
+                        .ok_or_else(|| invalid("NAME: VALUE"))?;
                     parsed.add_header(name.trim(), value.trim());
                 }
                 "namespace" => {
-                    parsed.namespace = Some(value.parse().map_err(|_| invalid("the name of a namespace"))?)
+                    parsed.namespace = Some(
+                        value
+                            .parse()
+                            .map_err(|_| invalid("the name of a namespace"))?,
+                    )
                 }
                 "label" => {
-                    let (name, value) = value.split_once('=').ok_or_else(|| invalid("NAME=VALUE"))?;
+                    let (name, value) =
+                        value.split_once('=').ok_or_else(|| invalid("NAME=VALUE"))?;
                     parsed.labels.insert(name.to_owned(), value.to_owned());
                 }
                 "pod" => {
-                    let pod = value.parse().map_or_else(|_| pods.get(value), |address| pods.peer(address));
-                    let pod =
-                        pod.ok_or_else(|| invalid("the address of a pod with a sidecar, or NAMESPACE/POD"))?;
-                    (parsed.namespace, parsed.pod) = (Some(pod.namespace.clone()), Some(Arc::clone(pod)));
+                    let pod = value
+                        .parse()
+                        .map_or_else(|_| pods.get(value), |address| pods.peer(address));
+                    let pod = pod.ok_or_else(|| {
+                        invalid("the address of a pod with a sidecar, or NAMESPACE/POD")
+                    })?;
+                    (parsed.namespace, parsed.pod) =
+                        (Some(pod.namespace.clone()), Some(Arc::clone(pod)));
                     parsed.labels.clone_from(&pod.labels);
                 }
                 _ => {
@@ -71,14 +85,19 @@ impl ClientRequest {
         path.clone_into(&mut self.request.path);
         for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-            self.request.query.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+            self.request
+                .query
+                .entry(name.to_owned())
+                .or_insert_with(|| value.to_owned());
         }
     }
 
     /// Envoy compares all values of a header at once.
     fn add_header(&mut self, name: &str, value: &str) {
         let values = self.request.headers.entry(name.to_ascii_lowercase());
-        values.and_modify(|values| *values = format!("{values},{value}")).or_insert_with(|| value.to_owned());
+        values
+            .and_modify(|values| *values = format!("{values},{value}"))
+            .or_insert_with(|| value.to_owned());
     }
 
     /// The name in the header `host`, without the port.
@@ -97,14 +116,30 @@ impl ClientRequest {
 
     /// The client.
     pub(super) fn client(&self) -> Client<'_> {
-        Client { namespace: self.namespace.as_ref(), labels: &self.labels }
+        Client {
+            namespace: self.namespace.as_ref(),
+            labels: &self.labels,
+        }
     }
 
     /// The same request to a port of a host.
     pub(super) fn to(&self, host: &str, port: NonZeroU16) -> Request {
         let mut request = self.request.clone();
-        let host = if port.get() == 80 { host.to_owned() } else { format!("{host}:{port}") };
-        let authority = request.headers.entry("host".to_owned()).or_insert(host).clone();
-        Request { authority, scheme: "http".to_owned(), port: port.get(), ..request }
+        let host = if port.get() == 80 {
+            host.to_owned()
+        } else {
+            format!("{host}:{port}")
+        };
+        let authority = request
+            .headers
+            .entry("host".to_owned())
+            .or_insert(host)
+            .clone();
+        Request {
+            authority,
+            scheme: "http".to_owned(),
+            port: port.get(),
+            ..request
+        }
     }
 }

@@ -17,21 +17,59 @@ use super::request::ClientRequest;
 
 /// The local, imported and external ports of a service, in this order. Without a request, for clients that no rule names.
 pub(super) fn render(ir: &Ir, service: &ServiceId, request: Option<&ClientRequest>) -> Vec<Value> {
-    let view = request.map_or_else(|| ir.for_client(Client::UNKNOWN), |request| request.view(ir));
+    let view = request.map_or_else(
+        || ir.for_client(Client::UNKNOWN),
+        |request| request.view(ir),
+    );
     let page = ServicePage { ir, view, request };
-    let mut ports: Vec<_> = ir.catalog.ports().filter(|(id, ..)| id.port.service == *service).collect();
+    let mut ports: Vec<_> = ir
+        .catalog
+        .ports()
+        .filter(|(id, ..)| id.port.service == *service)
+        .collect();
     ports.sort_by_key(|(id, ..)| id.domain != Domain::Cluster);
     let ports = ports.into_iter().map(|(id, app, entry)| {
-        let routes = if app == AppProtocol::Tcp { None } else { view.routes().get(&id) };
-        page.port(&id, &service.namespace, (json!(entry.addresses), app.to_string()), routes)
+        let routes = if app == AppProtocol::Tcp {
+            None
+        } else {
+            view.routes().get(&id)
+        };
+        page.port(
+            &id,
+            &service.namespace,
+            (json!(entry.addresses), app.to_string()),
+            routes,
+        )
     });
-    let external = ir.catalog.get(Domain::External, service).into_iter().flat_map(|entry| entry.tcp.keys());
+    let external = ir
+        .catalog
+        .get(Domain::External, service)
+        .into_iter()
+        .flat_map(|entry| entry.tcp.keys());
     let external = external.filter_map(|&port| {
-        let ExternalPort { id, host, port, routes, .. } =
-            view.external_port(&ServicePortId { service: service.clone(), port })?.as_ref();
-        let addresses =
-            host.entry.addresses.iter().map(|(address, length)| format!("{address}/{length}")).collect();
-        let protocol = if port.tls { "TLS".to_owned() } else { port.app.to_string() };
+        let ExternalPort {
+            id,
+            host,
+            port,
+            routes,
+            ..
+        } = view
+            .external_port(&ServicePortId {
+                service: service.clone(),
+                port,
+            })?
+            .as_ref();
+        let addresses = host
+            .entry
+            .addresses
+            .iter()
+            .map(|(address, length)| format!("{address}/{length}"))
+            .collect();
+        let protocol = if port.tls {
+            "TLS".to_owned()
+        } else {
+            port.app.to_string()
+        };
         Some(page.port(id, &host.namespace, (addresses, protocol), routes.as_ref()))
     });
     ports.chain(external).collect()
@@ -96,19 +134,34 @@ impl ServicePage<'_> {
             PortEndpoints::new(AppProtocol::Tcp, Vec::new()),
             TrafficPolicy::default(),
         );
-        Some(Backend { discovery, sources: vec![source.clone()], ..backend })
+        Some(Backend {
+            discovery,
+            sources: vec![source.clone()],
+            ..backend
+        })
     }
 
     /// The resources that decide about the routes, the endpoints and mTLS for this client.
     fn sources(&self, backend: &Backend, routes: &Routes) -> BTreeSet<String> {
         let applies = routes.rules.applicable(self.view.client);
-        let of_routes = routes.rules.0.iter().filter(|rule| applies(rule)).map(|rule| &rule.resource);
+        let of_routes = routes
+            .rules
+            .0
+            .iter()
+            .filter(|rule| applies(rule))
+            .map(|rule| &rule.resource);
         let of_pods = backend
             .port
             .endpoints()
             .flat_map(|endpoint| &endpoint.workload)
             .flat_map(|pod| &pod.mtls_sources);
-        backend.sources.iter().chain(of_routes).chain(of_pods).map(ToString::to_string).collect()
+        backend
+            .sources
+            .iter()
+            .chain(of_routes)
+            .chain(of_pods)
+            .map(ToString::to_string)
+            .collect()
     }
 }
 
@@ -126,7 +179,13 @@ pub(super) fn render_targets(backend @ Backend { id, discovery, .. }: &Backend) 
     let hosts = match discovery {
         Discovery::Static => [].as_slice(),
         Discovery::Socket(path) => {
-            return vec![render_target(0, &format!("unix://{path}"), 1, "outside", &Via::Plain)];
+            return vec![render_target(
+                0,
+                &format!("unix://{path}"),
+                1,
+                "outside",
+                &Via::Plain,
+            )];
         }
         Discovery::Dns { hosts, .. } => hosts.as_ref(),
         Discovery::OriginalDestination(port) => {
@@ -145,13 +204,30 @@ pub(super) fn render_targets(backend @ Backend { id, discovery, .. }: &Backend) 
         .enumerate()
         .flat_map(|(priority, group)| group.endpoints.iter().map(move |target| (priority, target)));
     let targets = targets.enumerate().map(
-        |(index, (priority, Endpoint { address, weight, cluster, via, remote, .. }))| {
+        |(
+            index,
+            (
+                priority,
+                Endpoint {
+                    address,
+                    weight,
+                    cluster,
+                    via,
+                    remote,
+                    ..
+                },
+            ),
+        )| {
             let address = match (hosts.get(index), remote) {
                 (Some(host), _) => format!("{host}:{}", address.port()),
                 (None, Some(remote)) => remote.to_string(),
                 (None, None) => address.to_string(),
             };
-            let cluster = if id.domain == Domain::External { "outside" } else { cluster.as_str() };
+            let cluster = if id.domain == Domain::External {
+                "outside"
+            } else {
+                cluster.as_str()
+            };
             render_target(priority, &address, *weight, cluster, via)
         },
     );
@@ -161,12 +237,20 @@ pub(super) fn render_targets(backend @ Backend { id, discovery, .. }: &Backend) 
 fn render_target(priority: usize, address: &str, weight: u32, cluster: &str, via: &Via) -> Value {
     let accepts = match via {
         Via::Plain => None,
-        Via::Mtls { expect: ExpectedPeer::OneOf(ids), .. } => {
-            Some(ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
-        }
-        Via::Mtls { trust_domain, expect: ExpectedPeer::AnyOfNamespace(namespace), .. } => {
-            Some(format!("spiffe://{trust_domain}/ns/{namespace}/*"))
-        }
+        Via::Mtls {
+            expect: ExpectedPeer::OneOf(ids),
+            ..
+        } => Some(
+            ids.iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+                .join(", "),
+        ),
+        Via::Mtls {
+            trust_domain,
+            expect: ExpectedPeer::AnyOfNamespace(namespace),
+            ..
+        } => Some(format!("spiffe://{trust_domain}/ns/{namespace}/*")),
     };
     json!({ "priority": priority, "address": address, "weight": weight, "cluster": cluster, "mtls": accepts })
 }

@@ -95,7 +95,9 @@ impl JoinError {
             | Self::InvalidToken { .. }
             | Self::OtherCluster { .. }
             | Self::Rejected(_) => true,
-            Self::OtherClusterset { .. } | Self::Key(_) | Self::Disk(_) | Self::Membership(_) => false,
+            Self::OtherClusterset { .. } | Self::Key(_) | Self::Disk(_) | Self::Membership(_) => {
+                false
+            }
         }
     }
 }
@@ -150,7 +152,12 @@ fn is_used(data: &DataDir, token: &JoinTokenText) -> Option<bool> {
 }
 
 fn hash(token: &JoinTokenText) -> String {
-    token.secret_hash().0.iter().map(|byte| format!("{byte:02x}")).collect()
+    token
+        .secret_hash()
+        .0
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 /// Returns the stored membership if it is valid and there is no new token. Otherwise joins, and retries until a
@@ -160,12 +167,17 @@ fn hash(token: &JoinTokenText) -> String {
 /// If the agent cannot join without action by an operator.
 pub async fn ensure_member(data: &DataDir, config: &Config) -> Result<Membership, JoinError> {
     if let Some(membership) = valid_membership(data, config)? {
-        let Some(token) = new_token(data, config) else { return Ok(membership) };
+        let Some(token) = new_token(data, config) else {
+            return Ok(membership);
+        };
         // One attempt is enough, because the present membership is still valid.
         return match join_again(data, config, &token).await {
             Err(JoinError::Rejected(error)) => {
                 let error = error.chain();
-                tracing::warn!(error, "cannot join with the new token, keeping the present membership");
+                tracing::warn!(
+                    error,
+                    "cannot join with the new token, keeping the present membership"
+                );
                 Ok(membership)
             }
             joined => joined,
@@ -173,7 +185,11 @@ pub async fn ensure_member(data: &DataDir, config: &Config) -> Result<Membership
     }
     let expired = Membership::load(data, &config.clusterset, &config.cluster)?.is_some();
     let Some(path) = &config.token_file else {
-        return Err(if expired { JoinError::Expired } else { JoinError::NoToken });
+        return Err(if expired {
+            JoinError::Expired
+        } else {
+            JoinError::NoToken
+        });
     };
     let token = read_token(path, config)?;
     if expired && is_used(data, &token) == Some(true) {
@@ -185,12 +201,25 @@ pub async fn ensure_member(data: &DataDir, config: &Config) -> Result<Membership
 
 /// The servers, with the proxy through which the agent reaches them.
 pub fn servers(config: &Config) -> Servers {
-    config.servers.clone().with_proxy(config.connectivity.http_proxy.clone())
+    config
+        .servers
+        .clone()
+        .with_proxy(config.connectivity.http_proxy.clone())
 }
 
 /// One attempt to join with another token.
-async fn join_again(data: &DataDir, config: &Config, token: &JoinTokenText) -> Result<Membership, JoinError> {
-    let joined = join(&servers(config), token, &join_key(data)?, &Timing::default()).await;
+async fn join_again(
+    data: &DataDir,
+    config: &Config,
+    token: &JoinTokenText,
+) -> Result<Membership, JoinError> {
+    let joined = join(
+        &servers(config),
+        token,
+        &join_key(data)?,
+        &Timing::default(),
+    )
+    .await;
     store_joined(data, config, token, joined.map_err(JoinError::Rejected)?)
 }
 
@@ -254,7 +283,10 @@ async fn join_with_retries(
             Ok(joined) => return Ok(joined),
             Err(error) if error.is_final() => return Err(JoinError::Rejected(error)),
             Err(error) => {
-                tracing::warn!(error = error.chain(), "cannot join the federation, retrying");
+                tracing::warn!(
+                    error = error.chain(),
+                    "cannot join the federation, retrying"
+                );
                 backoff.wait().await;
             }
         }
@@ -273,13 +305,19 @@ pub fn check_token(config: &Config) -> Result<(), JoinError> {
 fn read_token(path: &Path, config: &Config) -> Result<JoinTokenText, JoinError> {
     let bytes = files::read_bounded(path, MAX_TOKEN_BYTES).map_err(JoinError::TokenFile)?;
     let text = decode_text(&bytes).unwrap_or_default();
-    let token: JoinTokenText =
-        text.parse().map_err(|source| JoinError::InvalidToken { path: path.to_owned(), source })?;
+    let token: JoinTokenText = text.parse().map_err(|source| JoinError::InvalidToken {
+        path: path.to_owned(),
+        source,
+    })?;
     if token.cluster() == &config.cluster {
         return Ok(token);
     }
     let (token, cluster) = (token.cluster().to_string(), config.cluster.to_string());
-    Err(JoinError::OtherCluster { path: path.to_owned(), token, cluster })
+    Err(JoinError::OtherCluster {
+        path: path.to_owned(),
+        token,
+        cluster,
+    })
 }
 
 /// Reads the key of the pending join, or creates it.

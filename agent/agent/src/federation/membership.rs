@@ -85,19 +85,35 @@ impl Membership {
         cluster: &ClusterId,
     ) -> Result<Option<Self>, MembershipError> {
         let path = data.file(FILE);
-        let Some(found) = read_json::<OnDisk>(&path)? else { return Ok(None) };
+        let Some(found) = read_json::<OnDisk>(&path)? else {
+            return Ok(None);
+        };
         if found.version > VERSION {
-            return Err(MembershipError::NewerVersion { path, found: found.version });
+            return Err(MembershipError::NewerVersion {
+                path,
+                found: found.version,
+            });
         }
-        let unusable = |source| MembershipError::Trust { path: path.clone(), source };
+        let unusable = |source| MembershipError::Trust {
+            path: path.clone(),
+            source,
+        };
         let identity = Identity::from_pem(&found.certificate, &found.key).map_err(unusable)?;
         let bundle = bundle_from_pem(clusterset, &found.bundle).map_err(unusable)?;
         let expected = agent_id(clusterset, cluster);
         if identity.id() != &expected {
             let (found, expected) = (identity.id().to_string(), expected.to_string());
-            return Err(MembershipError::OtherAgent { path, found, expected });
+            return Err(MembershipError::OtherAgent {
+                path,
+                found,
+                expected,
+            });
         }
-        Ok(Some(Self { identity, bundle, servers: found.servers }))
+        Ok(Some(Self {
+            identity,
+            bundle,
+            servers: found.servers,
+        }))
     }
 
     /// Replaces the stored membership. Blocking.
@@ -121,21 +137,45 @@ impl Membership {
     /// Whether the certificate is signed by a CA of the bundle, and is valid at `now` or can still be renewed.
     pub fn is_usable_at(&self, now: SystemTime) -> bool {
         let (bundles, _) = BundleSet::from_bundles([&self.bundle]);
-        let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO);
-        verify_for_renewal(self.identity.chain(), &bundles, UnixTime::since_unix_epoch(since)).is_ok()
+        let since = now
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or(Duration::ZERO);
+        verify_for_renewal(
+            self.identity.chain(),
+            &bundles,
+            UnixTime::since_unix_epoch(since),
+        )
+        .is_ok()
     }
 }
 
 impl From<JoinedCluster> for Membership {
     fn from(joined: JoinedCluster) -> Self {
-        let JoinedCluster { identity, bundle, servers, .. } = joined;
-        Self { identity, bundle, servers }
+        let JoinedCluster {
+            identity,
+            bundle,
+            servers,
+            ..
+        } = joined;
+        Self {
+            identity,
+            bundle,
+            servers,
+        }
     }
 }
 
 impl From<&RenewedIdentity> for Membership {
     fn from(renewed: &RenewedIdentity) -> Self {
-        let RenewedIdentity { identity, bundle, servers } = renewed.clone();
-        Self { identity, bundle, servers }
+        let RenewedIdentity {
+            identity,
+            bundle,
+            servers,
+        } = renewed.clone();
+        Self {
+            identity,
+            bundle,
+            servers,
+        }
     }
 }

@@ -33,7 +33,10 @@ pub fn build(
 ) -> Publication {
     let export = |own: &LocalExport| match support.lists_endpoints {
         true => Arc::clone(&own.export),
-        false => Arc::new(Export { endpoint_list: None, ..Export::clone(&own.export) }),
+        false => Arc::new(Export {
+            endpoint_list: None,
+            ..Export::clone(&own.export)
+        }),
     };
     Publication {
         registration: Registration {
@@ -45,10 +48,16 @@ pub fn build(
             trust_domain: config.trust_domain.clone(),
             gateways: gateways.addresses,
             named_gateways: gateways.named,
-            connectivity: support.knows_paths.then(|| config.connectivity.published.clone()),
+            connectivity: support
+                .knows_paths
+                .then(|| config.connectivity.published.clone()),
             ingress_hosts: ingress_hosts.clone(),
         },
         bundle,
-        exports: local.exports.iter().map(|(id, own)| (id.clone(), export(own))).collect(),
+        exports: local
+            .exports
+            .iter()
+            .map(|(id, own)| (id.clone(), export(own)))
+            .collect(),
     }
 }

@@ -35,11 +35,18 @@ impl Certificates {
             let key = stored.get(&format!("{}.key", file.strip_suffix(".crt")?))?;
             SelfSigned::from_pem(str::from_utf8(certificate).ok()?, str::from_utf8(key).ok()?).ok()
         };
-        let all = stored.iter().filter_map(|(file, content)| read((file, content)));
-        let mut all: Vec<_> = all.filter(|certificate| age(certificate, now) < LIFETIME).collect();
+        let all = stored
+            .iter()
+            .filter_map(|(file, content)| read((file, content)));
+        let mut all: Vec<_> = all
+            .filter(|certificate| age(certificate, now) < LIFETIME)
+            .collect();
         all.sort_by_key(|certificate| certificate.lifetime.not_after);
         if all.last().is_none_or(|newest| age(newest, now) >= RENEWAL) {
-            all.push(SelfSigned::create(name, Lifetime::starting_at(now, LIFETIME))?);
+            all.push(SelfSigned::create(
+                name,
+                Lifetime::starting_at(now, LIFETIME),
+            )?);
         }
         Ok(Self { all, now })
     }
@@ -47,9 +54,15 @@ impl Certificates {
     /// The content of the Secret.
     pub fn entries(&self) -> Entries {
         let files = |certificate: &SelfSigned| {
-            let (name, key) = (certificate.lifetime.not_after, certificate.key_pem().as_bytes().to_vec());
+            let (name, key) = (
+                certificate.lifetime.not_after,
+                certificate.key_pem().as_bytes().to_vec(),
+            );
             [
-                (format!("{name}.crt"), certificate.pem.clone().into_bytes().into()),
+                (
+                    format!("{name}.crt"),
+                    certificate.pem.clone().into_bytes().into(),
+                ),
                 (format!("{name}.key"), key.into()),
             ]
         };
@@ -68,14 +81,19 @@ impl Certificates {
     /// serve with its own.
     pub fn ca_bundle(&self, current: &str, is_leader: bool) -> String {
         let kept = if is_leader { "" } else { current };
-        let missing =
-            self.all.iter().map(|certificate| certificate.pem.as_str()).filter(|pem| !kept.contains(pem));
+        let missing = self
+            .all
+            .iter()
+            .map(|certificate| certificate.pem.as_str())
+            .filter(|pem| !kept.contains(pem));
         std::iter::once(kept).chain(missing).collect()
     }
 }
 
 fn age(certificate: &SelfSigned, now: SystemTime) -> Duration {
-    (now + LIFETIME).duration_since(system_time(certificate.lifetime.not_after)).unwrap_or_default()
+    (now + LIFETIME)
+        .duration_since(system_time(certificate.lifetime.not_after))
+        .unwrap_or_default()
 }
 
 /// The certificate that the server presents. Clones share it.
@@ -92,7 +110,10 @@ impl WebhookCertificate {
 
 impl ResolvesServerCert for WebhookCertificate {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }
 
@@ -108,12 +129,19 @@ mod tests {
         };
         let active = |certificates: &Certificates| certificates.active().unwrap().pem.clone();
         let first = Certificates::renewed(&Entries::new(), "agent", start).unwrap();
-        assert_eq!(after(&first, RENEWAL - ACTIVATION).entries(), first.entries());
+        assert_eq!(
+            after(&first, RENEWAL - ACTIVATION).entries(),
+            first.entries()
+        );
         let both = after(&first, RENEWAL);
         assert_eq!((both.all.len(), active(&both)), (2, active(&first)));
         let next = active(&after(&both, RENEWAL + ACTIVATION));
         assert_eq!(both.ca_bundle("", true), active(&first) + &next);
-        assert_eq!(after(&both, LIFETIME * 2).all.len(), 1, "expired certificates are replaced at once");
+        assert_eq!(
+            after(&both, LIFETIME * 2).all.len(),
+            1,
+            "expired certificates are replaced at once"
+        );
     }
 
     #[test]
@@ -121,6 +149,9 @@ mod tests {
         let own = Certificates::renewed(&Entries::new(), "agent", SystemTime::now()).unwrap();
         let both = own.ca_bundle("other\n", false);
         assert_eq!(both, format!("other\n{}", own.all[0].pem));
-        assert_eq!((own.ca_bundle(&both, false), own.ca_bundle(&both, true)), (both, own.all[0].pem.clone()));
+        assert_eq!(
+            (own.ca_bundle(&both, false), own.ca_bundle(&both, true)),
+            (both, own.all[0].pem.clone())
+        );
     }
 }

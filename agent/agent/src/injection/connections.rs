@@ -38,7 +38,9 @@ pub(super) async fn serve(
 
 async fn disable_keep_alive(version: Version, mut response: Response) -> Response {
     if version < Version::HTTP_2 {
-        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        response
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
     }
     response
 }
@@ -67,9 +69,15 @@ mod tests {
         let own = rcgen::generate_simple_self_signed(["webhook.test".to_owned()]).unwrap();
         let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
         let server = ServerConfig::builder().with_no_client_auth();
-        let server = server.with_single_cert(vec![own.cert.der().clone()], key).unwrap();
+        let server = server
+            .with_single_cert(vec![own.cert.der().clone()], key)
+            .unwrap();
         let metrics = HandshakeMetrics::default();
-        let incoming = TlsIncoming::bind(([127, 0, 0, 1], 0).into(), Arc::new(server), metrics.clone());
+        let incoming = TlsIncoming::bind(
+            ([127, 0, 0, 1], 0).into(),
+            Arc::new(server),
+            metrics.clone(),
+        );
         let incoming = incoming.await.unwrap();
         let tcp = TcpStream::connect(incoming.local_addr()).await.unwrap();
         let router = Router::new().route("/", post(async |body: String| body));
@@ -77,25 +85,43 @@ mod tests {
 
         let mut roots = RootCertStore::empty();
         roots.add(own.cert.der().clone()).unwrap();
-        let client = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let client = ClientConfig::builder()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
         let connector = TlsConnector::from(Arc::new(client));
-        let stream = connector.connect("webhook.test".try_into().unwrap(), tcp).await.unwrap();
-        eventually(LONG, async || metrics.successes() == 1).await.unwrap();
+        let stream = connector
+            .connect("webhook.test".try_into().unwrap(), tcp)
+            .await
+            .unwrap();
+        eventually(LONG, async || metrics.successes() == 1)
+            .await
+            .unwrap();
         stream
     }
 
     async fn read_until_closed(mut stream: TlsStream<TcpStream>) -> String {
         let mut received = Vec::new();
-        assert!(timeout(LONG, stream.read_to_end(&mut received)).await.is_ok(), "the connection is open");
+        assert!(
+            timeout(LONG, stream.read_to_end(&mut received))
+                .await
+                .is_ok(),
+            "the connection is open"
+        );
         String::from_utf8_lossy(&received).into_owned()
     }
 
     #[tokio::test]
     async fn webhook_announces_the_end_of_a_connection_in_its_response() {
         let mut stream = connect().await;
-        stream.write_all(b"POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+        stream
+            .write_all(b"POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n")
+            .await
+            .unwrap();
         let response = read_until_closed(stream).await;
-        assert!(response.starts_with("HTTP/1.1 200") && response.contains("connection: close"), "{response}");
+        assert!(
+            response.starts_with("HTTP/1.1 200") && response.contains("connection: close"),
+            "{response}"
+        );
     }
 
     #[tokio::test]

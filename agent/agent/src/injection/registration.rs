@@ -49,8 +49,12 @@ impl Registration {
     /// Runs until the drain.
     pub async fn run(mut self, client: Client, errors: ErrorReporter, drain: DrainWatcher) {
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
-        let [mut mutating, mut validating] = CONFIGURATIONS.map(|name| webhook_ca::changes(&client, name));
-        let (mut secret, mut stored) = (self.secret.as_ref().map(SecretStore::changes), Versioned::default());
+        let [mut mutating, mut validating] =
+            CONFIGURATIONS.map(|name| webhook_ca::changes(&client, name));
+        let (mut secret, mut stored) = (
+            self.secret.as_ref().map(SecretStore::changes),
+            Versioned::default(),
+        );
         let maintain = async {
             loop {
                 let result = self.update(&client, &mut stored).await;
@@ -80,18 +84,25 @@ impl Registration {
         }
     }
 
-    async fn update(&mut self, client: &Client, stored: &mut Versioned) -> Result<(), RegistrationError> {
+    async fn update(
+        &mut self,
+        client: &Client,
+        stored: &mut Versioned,
+    ) -> Result<(), RegistrationError> {
         let certificates = loop {
             if let Some(secret) = &self.secret {
                 *stored = secret.load_versioned().await?;
             }
-            let certificates = Certificates::renewed(&stored.entries, &self.name, SystemTime::now())?;
+            let certificates =
+                Certificates::renewed(&stored.entries, &self.name, SystemTime::now())?;
             let entries = certificates.entries();
             match &self.secret {
-                Some(secret) if entries != stored.entries => match secret.replace(stored, &entries).await {
-                    Err(SecretError::Refused { status: 409, .. }) => continue,
-                    result => result?,
-                },
+                Some(secret) if entries != stored.entries => {
+                    match secret.replace(stored, &entries).await {
+                        Err(SecretError::Refused { status: 409, .. }) => continue,
+                        result => result?,
+                    }
+                }
                 _ => stored.entries = entries,
             }
             break certificates;
@@ -99,9 +110,12 @@ impl Registration {
         self.certificate.set(&certificates);
         let is_leader = *self.is_leader.borrow_and_update();
         let update = |current: &str| certificates.ca_bundle(current, is_leader);
-        let results = join_all(CONFIGURATIONS.map(|name| webhook_ca::publish(client, name, &update))).await;
+        let results =
+            join_all(CONFIGURATIONS.map(|name| webhook_ca::publish(client, name, &update))).await;
         // Also after an error: an operator may have deleted a configuration, and DNS must still work.
         self.ready = None;
-        Ok(results.into_iter().try_for_each(|result| result.map(drop))?)
+        Ok(results
+            .into_iter()
+            .try_for_each(|result| result.map(drop))?)
     }
 }

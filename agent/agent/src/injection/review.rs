@@ -31,14 +31,24 @@ pub fn respond(
             let response = json!({
                 "uid": uid, "allowed": true, "warnings": [format!("the pod gets no Isthmus sidecar: {reason}")],
             });
-            let namespace = request.get("namespace").and_then(Value::as_str).unwrap_or_default().to_owned();
+            let namespace = request
+                .get("namespace")
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .to_owned();
             if request.get("dryRun") != Some(&Value::Bool(true)) {
-                report(PodWithoutSidecar { pod, namespace, reason });
+                report(PodWithoutSidecar {
+                    pod,
+                    namespace,
+                    reason,
+                });
             }
             response
         }
     };
-    Some(json!({ "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response }))
+    Some(
+        json!({ "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response }),
+    )
 }
 
 #[cfg(test)]
@@ -64,7 +74,8 @@ mod tests {
             user: Default::default(),
         };
         let review = json!({ "kind": "AdmissionReview", "request": { "uid": "7", "object": pod } });
-        let response = respond(review, |pod| inject(pod, &settings), report).unwrap()["response"].take();
+        let response =
+            respond(review, |pod| inject(pod, &settings), report).unwrap()["response"].take();
         assert_eq!(response["uid"], "7");
         response
     }
@@ -74,22 +85,43 @@ mod tests {
         let mut pod = json!({ "metadata": {}, "spec": { "containers": [{ "name": "app" }] } });
         let response = answer(&pod, |_| unreachable!("it has a sidecar"));
         assert_eq!(response["allowed"], true);
-        let patch = BASE64_STANDARD.decode(response["patch"].as_str().unwrap()).unwrap();
-        json_patch::patch(&mut pod, &serde_json::from_slice::<json_patch::Patch>(&patch).unwrap()).unwrap();
+        let patch = BASE64_STANDARD
+            .decode(response["patch"].as_str().unwrap())
+            .unwrap();
+        json_patch::patch(
+            &mut pod,
+            &serde_json::from_slice::<json_patch::Patch>(&patch).unwrap(),
+        )
+        .unwrap();
         assert_eq!(pod["spec"]["initContainers"][1]["name"], "isthmus-proxy");
     }
 
     #[test]
     fn unsuitable_pod_starts_with_a_warning_and_an_invalid_one_is_rejected() {
         let mut reported = None;
-        let response = answer(&json!({ "spec": { "hostNetwork": true } }), |pod| reported = Some(pod.reason));
+        let response = answer(&json!({ "spec": { "hostNetwork": true } }), |pod| {
+            reported = Some(pod.reason)
+        });
         assert!(reported.unwrap().contains("hostNetwork"));
-        assert_eq!((&response["allowed"], response.get("patch")), (&json!(true), None));
-        assert!(response["warnings"][0].as_str().unwrap().contains("hostNetwork"));
+        assert_eq!(
+            (&response["allowed"], response.get("patch")),
+            (&json!(true), None)
+        );
+        assert!(
+            response["warnings"][0]
+                .as_str()
+                .unwrap()
+                .contains("hostNetwork")
+        );
         let annotations = json!({ "isthmus.dev/exclude-inbound-ports": "all" });
         let invalid = json!({ "metadata": { "annotations": annotations }, "spec": {} });
         let response = answer(&invalid, |_| unreachable!("it is rejected"));
         assert_eq!(response["allowed"], false);
-        assert!(response["status"]["message"].as_str().unwrap().contains("exclude-inbound-ports"));
+        assert!(
+            response["status"]["message"]
+                .as_str()
+                .unwrap()
+                .contains("exclude-inbound-ports")
+        );
     }
 }

@@ -53,8 +53,18 @@ impl Shared {
     /// default user, and its controller retries.
     fn settings_for(&self, review: &Value) -> Settings {
         let user = || {
-            let namespace: Namespace = review.pointer("/request/namespace")?.as_str()?.parse().ok()?;
-            self.translations.borrow().as_ref()?.mesh.proxy_users.get(&namespace).copied()
+            let namespace: Namespace = review
+                .pointer("/request/namespace")?
+                .as_str()?
+                .parse()
+                .ok()?;
+            self.translations
+                .borrow()
+                .as_ref()?
+                .mesh
+                .proxy_users
+                .get(&namespace)
+                .copied()
         };
         self.settings.with_user(user())
     }
@@ -80,12 +90,18 @@ impl InjectionServer {
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(certificate));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        let metrics =
-            HandshakeMetrics::register(registry.sub_registry_with_prefix("isthmus_agent_injection"));
+        let metrics = HandshakeMetrics::register(
+            registry.sub_registry_with_prefix("isthmus_agent_injection"),
+        );
         let incoming = TlsIncoming::bind(address, Arc::new(config), metrics).await?;
         Ok(Self {
             incoming,
-            shared: Shared { settings: Arc::new(settings), translations, wait_image, without_sidecar },
+            shared: Shared {
+                settings: Arc::new(settings),
+                translations,
+                wait_image,
+                without_sidecar,
+            },
         })
     }
 
@@ -98,7 +114,11 @@ impl InjectionServer {
     ///
     /// # Errors
     /// If the server fails.
-    pub async fn run(self, client: Client, drain: DrainWatcher) -> Result<(), tonic::transport::Error> {
+    pub async fn run(
+        self,
+        client: Client,
+        drain: DrainWatcher,
+    ) -> Result<(), tonic::transport::Error> {
         let router = Router::new()
             .route("/inject", post(review))
             .route("/ambient", post(review_ambient))
@@ -118,22 +138,36 @@ async fn review(State(shared): State<Shared>, Json(review): Json<Value>) -> Resp
 
 async fn review_ambient(State(shared): State<Shared>, Json(review): Json<Value>) -> Response {
     let Some(image) = &shared.wait_image else {
-        return (StatusCode::NOT_FOUND, "ambient mode is not enabled in this agent").into_response();
+        return (
+            StatusCode::NOT_FOUND,
+            "ambient mode is not enabled in this agent",
+        )
+            .into_response();
     };
     let settings = shared.settings_for(&review);
-    to_response(respond(review, |pod| add_wait_container(pod, image, &settings), drop))
+    to_response(respond(
+        review,
+        |pod| add_wait_container(pod, image, &settings),
+        drop,
+    ))
 }
 
 async fn validate(State(client): State<Client>, Json(review): Json<Value>) -> Response {
-    let has_istio = async { webhook_ca::has_istio_validator(&client).await.unwrap_or(true) };
+    let has_istio = async {
+        webhook_ca::has_istio_validator(&client)
+            .await
+            .unwrap_or(true)
+    };
     to_response(validation::respond(&review, has_istio).await)
 }
 
 fn to_response(review: Option<Value>) -> Response {
     match review {
         Some(response) => Json(response).into_response(),
-        None => {
-            (StatusCode::BAD_REQUEST, "the body is not an AdmissionReview with a request").into_response()
-        }
+        None => (
+            StatusCode::BAD_REQUEST,
+            "the body is not an AdmissionReview with a request",
+        )
+            .into_response(),
     }
 }

@@ -10,24 +10,34 @@ pub async fn respond(review: &Value, has_istio: impl Future<Output = bool>) -> O
     let request = review.get("request")?;
     let (uid, object) = (request.get("uid")?.as_str()?, request.get("object")?);
     // Finalizers and labels of a stored resource must remain editable.
-    let is_unchanged =
-        request.get("oldObject").is_some_and(|old| old.is_object() && old.get("spec") == object.get("spec"));
+    let is_unchanged = request
+        .get("oldObject")
+        .is_some_and(|old| old.is_object() && old.get("spec") == object.get("spec"));
     let response = match admission::review(object) {
         None => {
             let ignored = fields::ignored(object).into_iter();
-            let warnings: Vec<_> =
-                ignored.map(|finding| format!("Isthmus: {finding}").replace(char::is_control, " ")).collect();
+            let warnings: Vec<_> = ignored
+                .map(|finding| format!("Isthmus: {finding}").replace(char::is_control, " "))
+                .collect();
             if warnings.is_empty() {
                 json!({ "uid": uid, "allowed": true })
             } else {
                 json!({ "uid": uid, "allowed": true, "warnings": warnings })
             }
         }
-        Some(Objection { resource, finding, is_certain }) => {
+        Some(Objection {
+            resource,
+            finding,
+            is_certain,
+        }) => {
             if is_certain && !is_unchanged && !(resource.is_of_istio() && has_istio.await) {
                 json!({ "uid": uid, "allowed": false, "status": { "code": 400, "message": finding.to_string() } })
             } else {
-                let effect = if is_security_policy(resource) { "fails closed" } else { "ignores it" };
+                let effect = if is_security_policy(resource) {
+                    "fails closed"
+                } else {
+                    "ignores it"
+                };
                 let warning = format!(
                     "Isthmus cannot use this {}, and keeps its last valid version or {effect}: {finding}",
                     resource.title()
@@ -36,7 +46,9 @@ pub async fn respond(review: &Value, has_istio: impl Future<Output = bool>) -> O
             }
         }
     };
-    Some(json!({ "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response }))
+    Some(
+        json!({ "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response }),
+    )
 }
 
 #[cfg(test)]
@@ -75,8 +87,7 @@ mod tests {
             ("STRIKT", Some("STRIKT"), false, (true, true)),
             ("STRIKT", None, true, (true, true)),
         ] {
-            let review =
-                json!({ "request": { "uid": "1", "object": policy(mode), "oldObject": old.map(policy) } });
+            let review = json!({ "request": { "uid": "1", "object": policy(mode), "oldObject": old.map(policy) } });
             let response = &respond(&review, async { has_istio }).await.unwrap()["response"];
             assert_eq!(
                 (response["allowed"] == true, response["warnings"].is_array()),

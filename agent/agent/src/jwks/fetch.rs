@@ -62,7 +62,8 @@ impl Fetcher {
     pub fn new() -> Result<Self, FetchError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        let tls = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+        let tls =
+            ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
         let tls = tls.map_err(|error| FetchError::Tls(TrustError::Tls(error)))?;
         let client = Client::builder()
             .tls_backend_preconfigured(tls.with_root_certificates(roots).with_no_client_auth())
@@ -83,7 +84,11 @@ impl Fetcher {
                 serde_json::from_str(&text).map_err(|_| FetchError::NotConfiguration)?;
             text = self.get(&configuration.jwks_uri).await?;
         }
-        if is_key_set(&text) { Ok(text.into()) } else { Err(FetchError::NotKeys) }
+        if is_key_set(&text) {
+            Ok(text.into())
+        } else {
+            Err(FetchError::NotKeys)
+        }
     }
 
     async fn get(&self, url: &str) -> Result<String, FetchError> {

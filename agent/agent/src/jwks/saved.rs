@@ -49,7 +49,15 @@ pub async fn save_changes(
         }
         let state = Arc::clone(&source.borrow());
         let keys = fitting(&keys.borrow_and_update(), &named_urls(&state));
-        save_json(data.file(FILE), Saved { version: VERSION, keys }, "JWKS").await;
+        save_json(
+            data.file(FILE),
+            Saved {
+                version: VERSION,
+                keys,
+            },
+            "JWKS",
+        )
+        .await;
     }
 }
 
@@ -91,7 +99,9 @@ mod tests {
     /// One RequestAuthentication with a URL for each host.
     fn source(hosts: &[&str]) -> Arc<SourceState> {
         let rules = Vec::from_iter(
-            hosts.iter().map(|host| json!({"issuer": host, "jwksUri": format!("http://{host}")})),
+            hosts
+                .iter()
+                .map(|host| json!({"issuer": host, "jwksUri": format!("http://{host}")})),
         );
         let policy = json!({
             "apiVersion": "security.istio.io/v1", "kind": "RequestAuthentication",
@@ -100,17 +110,31 @@ mod tests {
         let document = Document::from_value(&policy).unwrap();
         let mut objects = LocalObjects::default();
         let policy = RequestAuthentication::decode(&document).unwrap();
-        objects.request_authentications.insert(document.key().clone(), policy.into());
-        SourceState { objects, ..SourceState::default() }.into()
+        objects
+            .request_authentications
+            .insert(document.key().clone(), policy.into());
+        SourceState {
+            objects,
+            ..SourceState::default()
+        }
+        .into()
     }
 
     #[test]
     fn keys_of_one_namespace_do_not_displace_those_of_another() {
         for (count, bytes) in [(2, 260_000), (1_000, 600)] {
             let of_team = (0..count).map(|number| ("a", format!("http://a/{number}"), bytes));
-            let all: Vec<_> = of_team.chain([("shop", "https://shop".to_owned(), 5_000)]).collect();
-            let keys = all.iter().map(|(_, url, bytes)| (url.clone(), " ".repeat(*bytes).into())).collect();
-            let named = all.into_iter().map(|(namespace, url, _)| (namespace, url)).collect();
+            let all: Vec<_> = of_team
+                .chain([("shop", "https://shop".to_owned(), 5_000)])
+                .collect();
+            let keys = all
+                .iter()
+                .map(|(_, url, bytes)| (url.clone(), " ".repeat(*bytes).into()))
+                .collect();
+            let named = all
+                .into_iter()
+                .map(|(namespace, url, _)| (namespace, url))
+                .collect();
             let saved = fitting(&Arc::new(keys), &named);
             assert!(saved.contains_key("https://shop") && saved.len() <= count);
         }
@@ -119,7 +143,12 @@ mod tests {
     #[tokio::test]
     async fn keys_survive_a_restart() {
         let root = tempfile::tempdir().unwrap();
-        let data = DataDir::open(root.path(), &"lab".parse().unwrap(), &"east".parse().unwrap()).unwrap();
+        let data = DataDir::open(
+            root.path(),
+            &"lab".parse().unwrap(),
+            &"east".parse().unwrap(),
+        )
+        .unwrap();
         let data = Arc::new(data);
         assert!(load(&data).is_empty());
         let (keys, changes) = watch::channel(JwksByUrl::default());
@@ -132,8 +161,15 @@ mod tests {
             ("unreachable", key(NONE)),
             ("large", key(&" ".repeat(1 << 20))),
         ];
-        keys.send_replace(Arc::new(known.map(|(url, keys)| (format!("http://{url}"), keys)).into()));
-        let loaded = eventually(LONG, async || Some(load(&data)).filter(|keys| !keys.is_empty())).await;
+        keys.send_replace(Arc::new(
+            known
+                .map(|(url, keys)| (format!("http://{url}"), keys))
+                .into(),
+        ));
+        let loaded = eventually(LONG, async || {
+            Some(load(&data)).filter(|keys| !keys.is_empty())
+        })
+        .await;
         assert_eq!(loaded.unwrap().keys().collect::<Vec<_>>(), ["http://a"]);
         trigger.drain(LONG).await;
         task.await.unwrap();

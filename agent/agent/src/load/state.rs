@@ -54,33 +54,66 @@ impl LoadState {
     /// Until its proxies report to other replicas, the demand of the cluster does not fall. Adding its last demand instead would count
     /// them twice.
     pub(crate) fn disconnect(&mut self, peer: &str, last: &Arc<Demands>, now: Instant) {
-        if self.peers.get(peer).is_some_and(|peer| Arc::ptr_eq(&peer.demand, last)) {
+        if self
+            .peers
+            .get(peer)
+            .is_some_and(|peer| Arc::ptr_eq(&peer.demand, last))
+        {
             self.peers.remove(peer);
             self.before_disconnect = Some((Arc::clone(&self.total), now));
         }
     }
 
     pub(super) fn refresh(&mut self, now: Instant) {
-        self.rooms.take_if(|rooms| now.duration_since(rooms.received_at) >= ROOM_LIFETIME);
-        self.before_disconnect.take_if(|(_, at)| now.duration_since(*at) >= FAILOVER_TIME);
-        let total = self.own.iter().map(|(id, own)| (id.clone(), self.cluster_demand(id, *own))).collect();
+        self.rooms
+            .take_if(|rooms| now.duration_since(rooms.received_at) >= ROOM_LIFETIME);
+        self.before_disconnect
+            .take_if(|(_, at)| now.duration_since(*at) >= FAILOVER_TIME);
+        let total = self
+            .own
+            .iter()
+            .map(|(id, own)| (id.clone(), self.cluster_demand(id, *own)))
+            .collect();
         self.total = reuse(Some(&self.total), total);
         let load = |(id, demand): (&ServiceId, &Rate)| {
-            let room = self.rooms.as_ref().and_then(|received| received.rooms.get(id));
-            (id.clone(), ClientLoad { demand: *demand, room: room.cloned().unwrap_or_default() })
+            let room = self
+                .rooms
+                .as_ref()
+                .and_then(|received| received.rooms.get(id));
+            (
+                id.clone(),
+                ClientLoad {
+                    demand: *demand,
+                    room: room.cloned().unwrap_or_default(),
+                },
+            )
         };
-        let loads = self.total.iter().filter(|(_, demand)| **demand > Rate::ZERO).map(load).collect();
+        let loads = self
+            .total
+            .iter()
+            .filter(|(_, demand)| **demand > Rate::ZERO)
+            .map(load)
+            .collect();
         self.loads = reuse(Some(&self.loads), loads);
     }
 
     fn cluster_demand(&self, id: &ServiceId, own: Rate) -> Rate {
         let from = |role| {
-            self.peers.values().filter(move |it| it.role == role).filter_map(|it| it.demand.get(id).copied())
+            self.peers
+                .values()
+                .filter(move |it| it.role == role)
+                .filter_map(|it| it.demand.get(id).copied())
         };
         if let Some(of_cluster) = from(PeerRole::Leader).next() {
             return of_cluster;
         }
-        let before = self.before_disconnect.as_ref().and_then(|(demand, _)| demand.get(id).copied());
-        from(PeerRole::Follower).chain([own]).sum::<Rate>().max(before.unwrap_or_default())
+        let before = self
+            .before_disconnect
+            .as_ref()
+            .and_then(|(demand, _)| demand.get(id).copied());
+        from(PeerRole::Follower)
+            .chain([own])
+            .sum::<Rate>()
+            .max(before.unwrap_or_default())
     }
 }

@@ -41,7 +41,13 @@ enum ServedFrom {
 }
 
 impl ServedFrom {
-    const ALL: [Self; 5] = [Self::Local, Self::Shared, Self::Remote, Self::None, Self::Weighted];
+    const ALL: [Self; 5] = [
+        Self::Local,
+        Self::Shared,
+        Self::Remote,
+        Self::None,
+        Self::Weighted,
+    ];
 
     fn label(self) -> &'static str {
         match self {
@@ -55,8 +61,14 @@ impl ServedFrom {
 
     /// Looks at the first priority only: it receives all traffic as long as one of its targets is reachable.
     fn classify(priorities: &[Priority], local_cluster: &ClusterId) -> Self {
-        let targets = priorities.first().map(|first| first.endpoints.as_slice()).unwrap_or_default();
-        let local = targets.iter().filter(|target| &target.cluster == local_cluster).count();
+        let targets = priorities
+            .first()
+            .map(|first| first.endpoints.as_slice())
+            .unwrap_or_default();
+        let local = targets
+            .iter()
+            .filter(|target| &target.cluster == local_cluster)
+            .count();
         match (local, targets.len()) {
             (_, 0) => Self::None,
             (0, _) => Self::Remote,
@@ -73,14 +85,20 @@ fn is_weighted(inputs: &FailoverInputs, id: &ServicePortId, local_cluster: &Clus
 }
 
 fn classify_exports(config: &Clusterset, inputs: &FailoverInputs) -> Vec<ServedFrom> {
-    let exported = config.imports.iter().filter(|(id, _)| config.exports.contains_key(id));
-    let classified =
-        exported.map(|(id, port)| match ServedFrom::classify(&port.by_gateway, &config.trust.cluster) {
-            ServedFrom::Shared | ServedFrom::Remote if is_weighted(inputs, id, &config.trust.cluster) => {
+    let exported = config
+        .imports
+        .iter()
+        .filter(|(id, _)| config.exports.contains_key(id));
+    let classified = exported.map(|(id, port)| {
+        match ServedFrom::classify(&port.by_gateway, &config.trust.cluster) {
+            ServedFrom::Shared | ServedFrom::Remote
+                if is_weighted(inputs, id, &config.trust.cluster) =>
+            {
                 ServedFrom::Weighted
             }
             served_from => served_from,
-        });
+        }
+    });
     classified.collect()
 }
 
@@ -91,13 +109,16 @@ impl Collector for ExportedPortCollector {
             "Exported ports, by the clusters that serve this cluster's own traffic to them",
         );
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        let Some(current) = self.config.borrow().clone() else { return Ok(()) };
+        let Some(current) = self.config.borrow().clone() else {
+            return Ok(());
+        };
         let inputs = Arc::clone(&self.failover_inputs.borrow());
         let ports = classify_exports(&current.ir.clusterset, &inputs);
         for served_from in ServedFrom::ALL {
             let count = ports.iter().filter(|port| **port == served_from).count();
             let count = i64::try_from(count).unwrap_or(i64::MAX);
-            ConstGauge::new(count).encode(family.encode_family(&[("answered", served_from.label())])?)?;
+            ConstGauge::new(count)
+                .encode(family.encode_family(&[("answered", served_from.label())])?)?;
         }
         Ok(())
     }
@@ -114,11 +135,17 @@ mod tests {
 
     fn port(groups: &[&[&str]]) -> Vec<Priority> {
         let endpoint = |cluster: &&str| {
-            Endpoint::new("127.0.0.1:1".parse().unwrap(), cluster.parse().unwrap(), Via::Plain)
+            Endpoint::new(
+                "127.0.0.1:1".parse().unwrap(),
+                cluster.parse().unwrap(),
+                Via::Plain,
+            )
         };
         groups
             .iter()
-            .map(|clusters| Priority { endpoints: clusters.iter().map(endpoint).collect() })
+            .map(|clusters| Priority {
+                endpoints: clusters.iter().map(endpoint).collect(),
+            })
             .collect()
     }
 
@@ -127,13 +154,25 @@ mod tests {
         let id: ServicePortId = "demo/echo:80".parse().unwrap();
         let east: ClusterId = "east".parse().unwrap();
         let policy = |weights: &[&str]| {
-            let weights = weights.iter().map(|cluster| (cluster.parse().unwrap(), 1)).collect();
-            FailoverPolicy { order: Order::Weights(weights), ..FailoverPolicy::default() }
+            let weights = weights
+                .iter()
+                .map(|cluster| (cluster.parse().unwrap(), 1))
+                .collect();
+            FailoverPolicy {
+                order: Order::Weights(weights),
+                ..FailoverPolicy::default()
+            }
         };
-        let inputs =
-            |policy| FailoverInputs { policies: [(Scope::All, policy)].into(), ..FailoverInputs::default() };
+        let inputs = |policy| FailoverInputs {
+            policies: [(Scope::All, policy)].into(),
+            ..FailoverInputs::default()
+        };
         assert!(is_weighted(&inputs(policy(&["east", "west"])), &id, &east));
-        assert!(!is_weighted(&inputs(policy(&["west", "south"])), &id, &east));
+        assert!(!is_weighted(
+            &inputs(policy(&["west", "south"])),
+            &id,
+            &east
+        ));
         assert!(!is_weighted(&inputs(FailoverPolicy::default()), &id, &east));
         assert!(!is_weighted(&FailoverInputs::default(), &id, &east));
     }
@@ -147,7 +186,11 @@ mod tests {
             (&[&["west", "south"], &["east"]], ServedFrom::Remote),
             (&[], ServedFrom::None),
         ] {
-            assert_eq!(ServedFrom::classify(&port(groups), &east), expected, "{groups:?}");
+            assert_eq!(
+                ServedFrom::classify(&port(groups), &east),
+                expected,
+                "{groups:?}"
+            );
         }
     }
 }

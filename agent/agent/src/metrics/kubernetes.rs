@@ -16,7 +16,10 @@ pub struct KubernetesMetrics {
 impl KubernetesMetrics {
     /// Creates and registers the metrics.
     pub fn register(registry: &mut Registry) -> Self {
-        let metrics = Self { ports: Family::default(), gateways: Family::default() };
+        let metrics = Self {
+            ports: Family::default(),
+            gateways: Family::default(),
+        };
         registry.register(
             "isthmus_agent_egress_ports",
             "Imported ports, by whether a gateway port is assigned to them",
@@ -33,14 +36,18 @@ impl KubernetesMetrics {
     /// Sets the number of imported ports with and without a gateway port.
     pub fn set_ports(&self, assigned: usize, missing: usize) {
         for (state, count) in [("assigned", assigned), ("missing", missing)] {
-            self.ports.get_or_create(&StateLabel { state }).set(to_gauge(count));
+            self.ports
+                .get_or_create(&StateLabel { state })
+                .set(to_gauge(count));
         }
     }
 
     /// Sets the number of ready gateways and of external addresses.
     pub fn set_gateways(&self, ready: usize, external: usize) {
         for (state, count) in [("ready", ready), ("external", external)] {
-            self.gateways.get_or_create(&StateLabel { state }).set(to_gauge(count));
+            self.gateways
+                .get_or_create(&StateLabel { state })
+                .set(to_gauge(count));
         }
     }
 }

@@ -52,9 +52,12 @@ impl Collector for LoadCollector {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             for (id, demand, capacity) in &services {
                 // Prometheus adds `namespace` and `service` for the agent itself.
-                let labels =
-                    [("service_namespace", id.namespace.as_str()), ("service_name", id.name.as_str())];
-                ConstGauge::new(value(*demand, *capacity)).encode(family.encode_family(&labels)?)?;
+                let labels = [
+                    ("service_namespace", id.namespace.as_str()),
+                    ("service_name", id.name.as_str()),
+                ];
+                ConstGauge::new(value(*demand, *capacity))
+                    .encode(family.encode_family(&labels)?)?;
             }
         }
         Ok(())

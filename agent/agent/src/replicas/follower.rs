@@ -95,8 +95,12 @@ impl Follower {
         let ended = || Status::unavailable("the stream has ended");
         // The name is neither sent nor verified.
         let name = ServerName::from(std::net::IpAddr::from([127, 0, 0, 1]));
-        let mut client =
-            LeaderClient::new(connect_tls_with(TIMEOUTS, &leader.address, Arc::clone(&self.tls), name));
+        let mut client = LeaderClient::new(connect_tls_with(
+            TIMEOUTS,
+            &leader.address,
+            Arc::clone(&self.tls),
+            name,
+        ));
         let (updates, requests) = mpsc::channel(1);
         let (mut exchange, mut update) = (
             Exchange::new(self.plane.clone(), leader.name.clone(), PeerRole::Leader),
@@ -104,7 +108,10 @@ impl Follower {
         );
         self.complete(&mut update);
         updates.send(update.clone()).await.map_err(|_| ended())?;
-        let mut responses = client.exchange(ReceiverStream::new(requests)).await?.into_inner();
+        let mut responses = client
+            .exchange(ReceiverStream::new(requests))
+            .await?
+            .into_inner();
         self.link.send_replace(Some(client));
         self.measurements.mark_unchanged();
         loop {
@@ -135,7 +142,9 @@ impl Follower {
 }
 
 fn connected(gateways: &BTreeMap<String, GatewayStatus>) -> Vec<ConnectedGateway> {
-    let own = gateways.iter().filter(|(_, status)| status.open_watches > status.remote_watches);
+    let own = gateways
+        .iter()
+        .filter(|(_, status)| status.open_watches > status.remote_watches);
     own.map(|(name, status)| ConnectedGateway {
         name: name.clone(),
         version: status.program_version.clone(),

@@ -43,17 +43,33 @@ impl Followers {
         let mut table = self.lock();
         table.last_stream += 1;
         let stream = table.last_stream;
-        table.streams.insert(stream, Follower { name, ..Follower::default() });
-        Registration { followers: self.clone(), stream }
+        table.streams.insert(
+            stream,
+            Follower {
+                name,
+                ..Follower::default()
+            },
+        );
+        Registration {
+            followers: self.clone(),
+            stream,
+        }
     }
 
     /// The revision whose trust bundles the gateways and proxies of all followers have applied. `None` while some proxies cannot be
     /// accounted for: one of the `ready` replicas is not connected, or one has just failed.
     pub fn trusted<'a>(&self, mut ready: impl Iterator<Item = &'a str>) -> Option<Revision> {
         let table = self.lock();
-        let is_complete = ready.all(|name| table.streams.values().any(|follower| follower.name == name))
-            && table.last_disconnect.is_none_or(|at| at.elapsed() >= FAILOVER_TIME);
-        let lowest = table.streams.values().map(|follower| follower.trusted).min();
+        let is_complete = ready
+            .all(|name| table.streams.values().any(|follower| follower.name == name))
+            && table
+                .last_disconnect
+                .is_none_or(|at| at.elapsed() >= FAILOVER_TIME);
+        let lowest = table
+            .streams
+            .values()
+            .map(|follower| follower.trusted)
+            .min();
         is_complete.then(|| lowest.unwrap_or(Revision(u64::MAX)))
     }
 
@@ -64,18 +80,28 @@ impl Followers {
             is_leader,
             envoys: of.envoys,
         };
-        merged.agents.insert(leader.to_owned(), replica(merged, true));
-        for Follower { name, measurements, .. } in self.lock().streams.values().rev() {
+        merged
+            .agents
+            .insert(leader.to_owned(), replica(merged, true));
+        for Follower {
+            name, measurements, ..
+        } in self.lock().streams.values().rev()
+        {
             // A replica that has connected again can still have its last stream.
             if merged.agents.len() < MAX_AGENTS && !merged.agents.contains_key(name) {
-                merged.agents.insert(name.clone(), replica(measurements, false));
+                merged
+                    .agents
+                    .insert(name.clone(), replica(measurements, false));
                 merged.envoys = merged.envoys.saturating_add(measurements.envoys);
                 for (kind, causes) in &measurements.failures {
                     let all = merged.failures.entry(*kind).or_default();
                     *all = report_limits::causes(all.iter().chain(causes).cloned());
                 }
                 for (pod, proxy) in &measurements.proxies {
-                    merged.proxies.entry(pod.clone()).or_insert_with(|| proxy.clone());
+                    merged
+                        .proxies
+                        .entry(pod.clone())
+                        .or_insert_with(|| proxy.clone());
                 }
             }
         }
@@ -89,11 +115,21 @@ impl Followers {
 
 impl Registration {
     pub(super) fn set_trusted(&self, trusted: Revision) {
-        self.followers.lock().streams.entry(self.stream).or_default().trusted = trusted;
+        self.followers
+            .lock()
+            .streams
+            .entry(self.stream)
+            .or_default()
+            .trusted = trusted;
     }
 
     pub(super) fn set_measurements(&self, measurements: Measurements) {
-        self.followers.lock().streams.entry(self.stream).or_default().measurements = measurements;
+        self.followers
+            .lock()
+            .streams
+            .entry(self.stream)
+            .or_default()
+            .measurements = measurements;
     }
 }
 
@@ -113,7 +149,10 @@ mod tests {
     async fn rotation_waits_for_the_slowest_replica_and_for_the_proxies_of_a_failed_one() {
         let followers = Followers::default();
         assert_eq!(followers.trusted(["a"].into_iter()), None);
-        let (a, b) = (followers.register("a".to_owned()), followers.register("b".to_owned()));
+        let (a, b) = (
+            followers.register("a".to_owned()),
+            followers.register("b".to_owned()),
+        );
         a.set_trusted(Revision(7));
         b.set_trusted(Revision(5));
         assert_eq!(followers.trusted(["a"].into_iter()), Some(Revision(5)));
@@ -128,12 +167,22 @@ mod tests {
         let followers = Followers::default();
         let streams = [2, 3].map(|envoys| {
             let stream = followers.register("b".to_owned());
-            stream.set_measurements(Measurements { envoys, ..Measurements::default() });
+            stream.set_measurements(Measurements {
+                envoys,
+                ..Measurements::default()
+            });
             stream
         });
-        let mut merged = Measurements { envoys: 10, ..Measurements::default() };
+        let mut merged = Measurements {
+            envoys: 10,
+            ..Measurements::default()
+        };
         followers.merge_into("a", &mut merged);
-        let agents: Vec<_> = merged.agents.values().map(|agent| (agent.is_leader, agent.envoys)).collect();
+        let agents: Vec<_> = merged
+            .agents
+            .values()
+            .map(|agent| (agent.is_leader, agent.envoys))
+            .collect();
         assert_eq!((merged.envoys, agents), (13, vec![(true, 10), (false, 3)]));
         drop(streams);
     }

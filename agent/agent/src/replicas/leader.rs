@@ -3,7 +3,9 @@
 use std::pin::Pin;
 
 use agent_api::replica::leader_server::{Leader, LeaderServer};
-use agent_api::replica::{ConnectedGateway, CountRequest, CountResponse, FollowerUpdate, Observations};
+use agent_api::replica::{
+    ConnectedGateway, CountRequest, CountResponse, FollowerUpdate, Observations,
+};
 use agent_kubernetes::lease::Role;
 use agent_xds::demand;
 use agent_xds::rejection::Reporter;
@@ -59,7 +61,10 @@ impl LeaderService {
         let mut server = Server::builder()
             .http2_keepalive_interval(Some(KEEPALIVE))
             .http2_keepalive_timeout(Some(KEEPALIVE));
-        server.add_service(LeaderServer::new(self)).serve_with_incoming_shutdown(incoming, drain.wait()).await
+        server
+            .add_service(LeaderServer::new(self))
+            .serve_with_incoming_shutdown(incoming, drain.wait())
+            .await
     }
 
     fn require_leader(&self) -> Result<(), Status> {
@@ -96,7 +101,8 @@ impl FollowerStream {
     }
 
     fn receive(&mut self, update: FollowerUpdate) {
-        self.exchange.receive(update.observations.unwrap_or_default());
+        self.exchange
+            .receive(update.observations.unwrap_or_default());
         if update.gateways != self.gateways.0 {
             // The new watches open before the old ones close, so that no gateway seems to disconnect.
             let watches = update
@@ -106,7 +112,8 @@ impl FollowerStream {
             self.gateways = (update.gateways.clone(), watches.collect());
         }
         self.rejected.set(update.rejected_resources);
-        self.registration.set_trusted(Revision(update.trusted_revision));
+        self.registration
+            .set_trusted(Revision(update.trusted_revision));
         match update.measurements.map(Measurements::try_from) {
             Some(Ok(mut measurements)) => {
                 if !self.exchange.load.has_demand() {
@@ -115,9 +122,14 @@ impl FollowerStream {
                         name: &update.name,
                         interval: MEASUREMENT_INTERVAL,
                     };
-                    self.plane.traffic.demand().record_traffic(replica, &measurements.traffic);
+                    self.plane
+                        .traffic
+                        .demand()
+                        .record_traffic(replica, &measurements.traffic);
                 }
-                self.plane.traffic.add(&std::mem::take(&mut measurements.traffic));
+                self.plane
+                    .traffic
+                    .add(&std::mem::take(&mut measurements.traffic));
                 self.registration.set_measurements(measurements);
             }
             Some(Err(error)) => {
@@ -138,8 +150,10 @@ impl Leader for LeaderService {
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         self.require_leader()?;
         let mut updates = request.into_inner();
-        let first =
-            updates.message().await?.ok_or_else(|| Status::invalid_argument("the stream has no update"))?;
+        let first = updates
+            .message()
+            .await?
+            .ok_or_else(|| Status::invalid_argument("the stream has no update"))?;
         let mut follower = FollowerStream {
             updates,
             exchange: Exchange::new(self.plane.clone(), first.name.clone(), PeerRole::Follower),
@@ -151,18 +165,32 @@ impl Leader for LeaderService {
             drain: self.drain.clone(),
         };
         follower.receive(first);
-        Ok(Response::new(Box::pin(stream::unfold(follower, FollowerStream::next))))
+        Ok(Response::new(Box::pin(stream::unfold(
+            follower,
+            FollowerStream::next,
+        ))))
     }
 
-    async fn count(&self, request: Request<CountRequest>) -> Result<Response<CountResponse>, Status> {
+    async fn count(
+        &self,
+        request: Request<CountRequest>,
+    ) -> Result<Response<CountResponse>, Status> {
         self.require_leader()?;
-        let limits =
-            self.limits.as_ref().ok_or_else(|| Status::unimplemented("the leader has no sidecars"))?;
+        let limits = self
+            .limits
+            .as_ref()
+            .ok_or_else(|| Status::unimplemented("the leader has no sidecars"))?;
         let denied_until_unix_millis = match limits.count_locally(request.into_inner())? {
             Counted::Allowed => None,
             Counted::Refused(until) => Some(until.0),
-            Counted::Full => return Err(Status::resource_exhausted("there are too many clients to count")),
+            Counted::Full => {
+                return Err(Status::resource_exhausted(
+                    "there are too many clients to count",
+                ));
+            }
         };
-        Ok(Response::new(CountResponse { denied_until_unix_millis }))
+        Ok(Response::new(CountResponse {
+            denied_until_unix_millis,
+        }))
     }
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use agent_api::replica as wire;
 use agent_xds::demand::Demands;
 use federation_api::convert::ConvertError;
-use federation_api::convert::capacity::{demand_from_wire, demand_to_wire, rooms_from_wire, rooms_to_wire};
+use federation_api::convert::capacity::{
+    demand_from_wire, demand_to_wire, rooms_from_wire, rooms_to_wire,
+};
 use federation_api::federation::Room;
 use federation_client::ReceivedRooms;
 use federation_model::capacity::MAX_DEMANDS;
@@ -29,7 +31,15 @@ pub(super) struct LoadExchange {
 impl LoadExchange {
     pub(super) fn new(loads: Loads, peer: String, role: PeerRole) -> Self {
         let state = loads.subscribe();
-        Self { loads, state, peer, role, sent_demand: None, sent_rooms_of: None, received: None }
+        Self {
+            loads,
+            state,
+            peer,
+            role,
+            sent_demand: None,
+            sent_rooms_of: None,
+            received: None,
+        }
     }
 
     /// Whether the peer has sent its demand. A replica of an earlier release never does.
@@ -55,18 +65,43 @@ impl LoadExchange {
             PeerRole::Leader => (&state.own, None),
             PeerRole::Follower => (&state.total, state.rooms.as_ref()),
         };
-        if self.sent_demand.replace(Arc::clone(demand)).is_none_or(|sent| !Arc::ptr_eq(&sent, demand)) {
-            let demand = Some(wire::Demand { services: demand_to_wire(demand) });
-            return Some(wire::Observations { demand, ..wire::Observations::default() });
+        if self
+            .sent_demand
+            .replace(Arc::clone(demand))
+            .is_none_or(|sent| !Arc::ptr_eq(&sent, demand))
+        {
+            let demand = Some(wire::Demand {
+                services: demand_to_wire(demand),
+            });
+            return Some(wire::Observations {
+                demand,
+                ..wire::Observations::default()
+            });
         }
         let received = rooms.filter(|received| self.sent_rooms_of != Some(received.received_at))?;
         self.sent_rooms_of = Some(received.received_at);
-        let age_millis = u32::try_from(received.received_at.elapsed().as_millis()).unwrap_or(u32::MAX);
+        let age_millis =
+            u32::try_from(received.received_at.elapsed().as_millis()).unwrap_or(u32::MAX);
         let rooms = rooms_to_wire(&received.rooms).into_iter();
-        let rooms =
-            rooms.map(|Room { service, exporter, millionths }| wire::Room { service, exporter, millionths });
-        let rooms = Some(wire::Rooms { rooms: rooms.collect(), age_millis });
-        Some(wire::Observations { rooms, ..wire::Observations::default() })
+        let rooms = rooms.map(
+            |Room {
+                 service,
+                 exporter,
+                 millionths,
+             }| wire::Room {
+                service,
+                exporter,
+                millionths,
+            },
+        );
+        let rooms = Some(wire::Rooms {
+            rooms: rooms.collect(),
+            age_millis,
+        });
+        Some(wire::Observations {
+            rooms,
+            ..wire::Observations::default()
+        })
     }
 
     /// Records what the peer has sent.
@@ -78,16 +113,30 @@ impl LoadExchange {
         if let Some(wire::Demand { services }) = demand {
             let demand = Arc::new(demand_from_wire("demand", services, MAX_DEMANDS)?);
             self.received = Some(Arc::clone(&demand));
-            let peer = PeerDemand { role: self.role, demand };
-            self.loads.update(|state| drop(state.peers.insert(self.peer.clone(), peer)));
+            let peer = PeerDemand {
+                role: self.role,
+                demand,
+            };
+            self.loads
+                .update(|state| drop(state.peers.insert(self.peer.clone(), peer)));
         }
         if let Some(wire::Rooms { rooms, age_millis }) = rooms
-            && let Some(received_at) = Instant::now().checked_sub(Duration::from_millis(age_millis.into()))
+            && let Some(received_at) =
+                Instant::now().checked_sub(Duration::from_millis(age_millis.into()))
         {
-            let room = |wire::Room { service, exporter, millionths }| Room { service, exporter, millionths };
+            let room = |wire::Room {
+                            service,
+                            exporter,
+                            millionths,
+                        }| Room {
+                service,
+                exporter,
+                millionths,
+            };
             let rooms = rooms_from_wire(rooms.into_iter().map(room).collect())?;
             let rooms = ReceivedRooms { rooms, received_at };
-            self.loads.update(|state| state.rooms = Some(Arc::new(rooms)));
+            self.loads
+                .update(|state| state.rooms = Some(Arc::new(rooms)));
         }
         Ok(())
     }
@@ -96,7 +145,8 @@ impl LoadExchange {
 impl Drop for LoadExchange {
     fn drop(&mut self) {
         if let Some(last) = &self.received {
-            self.loads.update(|state| state.disconnect(&self.peer, last, Instant::now()));
+            self.loads
+                .update(|state| state.disconnect(&self.peer, last, Instant::now()));
         }
     }
 }
@@ -127,9 +177,15 @@ mod tests {
     /// Delivers all messages. Fails if they do not end.
     fn settle(streams: &mut [Stream]) {
         let deliver = |from: &mut LoadExchange, to: &mut LoadExchange| {
-            from.take_new().map(|message| to.receive(message.demand, message.rooms).unwrap()).is_some()
+            from.take_new()
+                .map(|message| to.receive(message.demand, message.rooms).unwrap())
+                .is_some()
         };
-        let mut round = || streams.iter_mut().fold(false, |any, [a, b]| any | deliver(a, b) | deliver(b, a));
+        let mut round = || {
+            streams
+                .iter_mut()
+                .fold(false, |any, [a, b]| any | deliver(a, b) | deliver(b, a))
+        };
         assert!((0..10).any(|_| !round()));
     }
 
@@ -142,10 +198,20 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn all_replicas_use_the_demand_of_the_cluster_and_recent_rooms() {
         let replicas @ [leader, a, b] = &[(); 3].map(|()| Loads::default());
-        replicas.iter().zip([10, 40, 100]).for_each(|(replica, calls)| measure(replica, calls));
+        replicas
+            .iter()
+            .zip([10, 40, 100])
+            .for_each(|(replica, calls)| measure(replica, calls));
         let rooms = [(parse("demo/web"), [(parse("west"), Utilization(1))].into())].into();
-        leader
-            .update(|state| state.rooms = Some(ReceivedRooms { rooms, received_at: Instant::now() }.into()));
+        leader.update(|state| {
+            state.rooms = Some(
+                ReceivedRooms {
+                    rooms,
+                    received_at: Instant::now(),
+                }
+                .into(),
+            )
+        });
         advance(Duration::from_secs(10)).await;
         let mut streams = [connect(leader, a, "a"), connect(leader, b, "b")];
         settle(&mut streams);
@@ -178,7 +244,10 @@ mod tests {
         let [leader, follower] = &[(); 2].map(|()| Loads::default());
         measure(leader, 1);
         measure(follower, 50);
-        let mut streams = vec![connect(leader, follower, "a"), connect(leader, follower, "a")];
+        let mut streams = vec![
+            connect(leader, follower, "a"),
+            connect(leader, follower, "a"),
+        ];
         settle(&mut streams);
         streams.remove(0);
         advance(FAILOVER_TIME).await;

@@ -34,7 +34,14 @@ impl Exchange {
         let load = LoadExchange::new(plane.loads.clone(), peer.clone(), role);
         let mut probes = plane.probes.subscribe();
         probes.mark_changed();
-        Self { plane, peer, probes, probes_until: Instant::now().checked_sub(RECENT), used_until: 0, load }
+        Self {
+            plane,
+            peer,
+            probes,
+            probes_until: Instant::now().checked_sub(RECENT),
+            used_until: 0,
+            load,
+        }
     }
 
     /// Waits for something that the peer does not know. Cancel-safe.
@@ -59,7 +66,11 @@ impl Exchange {
     fn new_probes(&mut self) -> Vec<ProbedRequest> {
         let reports = self.probes.borrow_and_update();
         let since = self.probes_until;
-        self.probes_until = reports.values().map(|report| report.received_at).max().max(since);
+        self.probes_until = reports
+            .values()
+            .map(|report| report.received_at)
+            .max()
+            .max(since);
         let new = reports.iter().filter(|(_, report)| {
             Some(report.received_at) > since && report.replica.as_ref() != Some(&self.peer)
         });
@@ -76,7 +87,11 @@ impl Exchange {
             tracing::warn!(%error, replica = self.peer, "ignoring an invalid load");
         }
         for ProbedRequest { gateway, clusters } in observations.probes {
-            if let Err(error) = self.plane.probes.record(&gateway, clusters, Some(&self.peer)) {
+            if let Err(error) = self
+                .plane
+                .probes
+                .record(&gateway, clusters, Some(&self.peer))
+            {
                 tracing::warn!(%error, replica = self.peer, "ignoring invalid probes");
             }
         }
@@ -97,14 +112,21 @@ mod tests {
     async fn probes_reach_all_other_replicas_once() {
         let [a, leader, b] = [(); 3].map(|()| DataPlane::default());
         let exchange = |plane: &DataPlane, peer: &str| {
-            let role = if peer == "leader" { PeerRole::Leader } else { PeerRole::Follower };
+            let role = if peer == "leader" {
+                PeerRole::Leader
+            } else {
+                PeerRole::Follower
+            };
             let mut exchange = Exchange::new(plane.clone(), peer.to_owned(), role);
             assert!(exchange.next().now_or_never().unwrap().demand.is_some());
             exchange
         };
         let (mut at_a, mut to_a) = (exchange(&a, "leader"), exchange(&leader, "a"));
         let (mut at_b, mut to_b) = (exchange(&b, "leader"), exchange(&leader, "b"));
-        let west = ProbedCluster { cluster: "west".to_owned(), ..ProbedCluster::default() };
+        let west = ProbedCluster {
+            cluster: "west".to_owned(),
+            ..ProbedCluster::default()
+        };
         a.probes.record("gateway", vec![west], None).unwrap();
         to_a.receive(at_a.next().await);
         at_b.receive(to_b.next().await);

@@ -69,9 +69,13 @@ pub struct StateBackup {
 impl StateBackup {
     /// Sends no request.
     pub fn new(client: &Client, namespace: &str, data: Arc<DataDir>) -> Self {
-        let slots =
-            STATE_SECRETS.map(|slot| slot.map(|name| SecretStore::new(client.clone(), namespace, name)));
-        Self { data, slots, problem: watch::Sender::default() }
+        let slots = STATE_SECRETS
+            .map(|slot| slot.map(|name| SecretStore::new(client.clone(), namespace, name)));
+        Self {
+            data,
+            slots,
+            problem: watch::Sender::default(),
+        }
     }
 
     /// Why the last attempt to store the state failed.
@@ -87,7 +91,13 @@ impl StateBackup {
         if self.data.file(VIEW).exists() {
             return Ok(());
         }
-        for (Manifest { generation, parts, .. }, slot) in self.generations().await? {
+        for (
+            Manifest {
+                generation, parts, ..
+            },
+            slot,
+        ) in self.generations().await?
+        {
             let mut archive = Vec::new();
             for secret in slot.iter().take(parts) {
                 archive.extend(
@@ -101,10 +111,16 @@ impl StateBackup {
             }
             match archive::unpack(&archive, &self.data) {
                 Ok(()) => {
-                    tracing::info!(generation, bytes = archive.len(), "restored the last valid state");
+                    tracing::info!(
+                        generation,
+                        bytes = archive.len(),
+                        "restored the last valid state"
+                    );
                     break;
                 }
-                Err(error) => tracing::warn!(error = %chain(&error), generation, "ignoring a stored state"),
+                Err(error) => {
+                    tracing::warn!(error = %chain(&error), generation, "ignoring a stored state")
+                }
             }
         }
         Ok(())
@@ -122,7 +138,8 @@ impl StateBackup {
                 continue;
             }
             let result = self.store(&mut last).await;
-            self.problem.send_replace(result.as_ref().err().map(|error| chain(error).to_string()));
+            self.problem
+                .send_replace(result.as_ref().err().map(|error| chain(error).to_string()));
             match result {
                 Ok(bytes) => {
                     stored = Some(modified);
@@ -138,23 +155,34 @@ impl StateBackup {
     }
 
     fn modified(&self) -> [Option<SystemTime>; FILES.len()] {
-        FILES.map(|name| self.data.file(name).metadata().and_then(|file| file.modified()).ok())
+        FILES.map(|name| {
+            self.data
+                .file(name)
+                .metadata()
+                .and_then(|file| file.modified())
+                .ok()
+        })
     }
 
     /// Writes the generation after `last`, and returns its size.
     async fn store(&self, last: &mut Option<u64>) -> Result<usize, BackupError> {
         let generation = match *last {
             Some(last) => last.saturating_add(1),
-            None => {
-                self.generations().await?.first().map_or(0, |(newest, _)| newest.generation.saturating_add(1))
-            }
+            None => self
+                .generations()
+                .await?
+                .first()
+                .map_or(0, |(newest, _)| newest.generation.saturating_add(1)),
         };
         let data = Arc::clone(&self.data);
         let archive = spawn_blocking(move || archive::pack(&data))
             .await
             .map_err(|error| ArchiveError::Io(error.into()))??;
         let [even, odd] = &self.slots;
-        let (slot, parts) = (if generation % 2 == 0 { even } else { odd }, archive.chunks(PART_BYTES));
+        let (slot, parts) = (
+            if generation % 2 == 0 { even } else { odd },
+            archive.chunks(PART_BYTES),
+        );
         if parts.len() > slot.len() {
             return Err(BackupError::TooLarge(archive.len()));
         }
@@ -164,7 +192,8 @@ impl StateBackup {
             generation,
             parts: parts.len(),
         };
-        let manifest = serde_json::to_vec(&manifest).map_err(|error| ArchiveError::Io(error.into()))?;
+        let manifest =
+            serde_json::to_vec(&manifest).map_err(|error| ArchiveError::Io(error.into()))?;
         for (index, (secret, part)) in slot.iter().zip(parts).enumerate().rev() {
             let mut entries = Entries::from([("data".to_owned(), part.to_vec().into())]);
             entries.extend((index == 0).then(|| ("manifest".to_owned(), manifest.clone().into())));
@@ -179,8 +208,9 @@ impl StateBackup {
         let mut found = Vec::new();
         for slot @ [first, ..] in &self.slots {
             let entries = first.load().await?.unwrap_or_default();
-            let manifest =
-                entries.get("manifest").and_then(|json| serde_json::from_slice::<Manifest>(json).ok());
+            let manifest = entries
+                .get("manifest")
+                .and_then(|json| serde_json::from_slice::<Manifest>(json).ok());
             let manifest =
                 manifest.filter(|it| it.version == VERSION && it.instance == *self.data.instance());
             found.extend(manifest.map(|manifest| (manifest, slot)));

@@ -27,14 +27,24 @@ impl Failures {
     /// Records whether each ready pod responded. Returns the unresponsive ones whose traffic another pod can take.
     fn record<'a>(&mut self, round: &[(&'a SystemPod, bool)]) -> Vec<&'a str> {
         let count = |(pod, responds): &(&SystemPod, bool)| {
-            let failures = if *responds { 0 } else { self.0.get(&pod.name)?.saturating_add(1) };
+            let failures = if *responds {
+                0
+            } else {
+                self.0.get(&pod.name)?.saturating_add(1)
+            };
             Some((pod.name.clone(), failures))
         };
         self.0 = round.iter().filter_map(count).collect();
         let has_spare = |pod: &SystemPod| {
-            round.iter().any(|(other, responds)| *responds && other.component == pod.component)
+            round
+                .iter()
+                .any(|(other, responds)| *responds && other.component == pod.component)
         };
-        let is_down = |pod: &SystemPod| self.0.get(&pod.name).is_some_and(|failures| *failures >= FAILURES);
+        let is_down = |pod: &SystemPod| {
+            self.0
+                .get(&pod.name)
+                .is_some_and(|failures| *failures >= FAILURES)
+        };
         round
             .iter()
             .filter(|(pod, _)| is_down(pod) && has_spare(pod))
@@ -53,18 +63,25 @@ pub async fn run(
     pods: watch::Receiver<Option<Vec<SystemPod>>>,
     drain: DrainWatcher,
 ) -> Result<(), reqwest::Error> {
-    let http = reqwest::Client::builder().no_proxy().tls_certs_only([]).timeout(INTERVAL).build()?;
+    let http = reqwest::Client::builder()
+        .no_proxy()
+        .tls_certs_only([])
+        .timeout(INTERVAL)
+        .build()?;
     let (mut failures, mut ticks) = (Failures::default(), interval(INTERVAL));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let check = async {
         loop {
             ticks.tick().await;
             let pods = pods.borrow().clone().unwrap_or_default();
-            let ready = pods.iter().filter(|pod| pod.is_ready && pod.component != Component::SoleAgent);
-            let requests =
-                ready.filter_map(|pod| Some((pod, http.get(format!("http://{}/livez", pod.admin?)))));
+            let ready = pods
+                .iter()
+                .filter(|pod| pod.is_ready && pod.component != Component::SoleAgent);
+            let requests = ready
+                .filter_map(|pod| Some((pod, http.get(format!("http://{}/livez", pod.admin?)))));
             let round =
-                join_all(requests.map(async |(pod, request)| (pod, request.send().await.is_ok()))).await;
+                join_all(requests.map(async |(pod, request)| (pod, request.send().await.is_ok())))
+                    .await;
             for pod in failures.record(&round) {
                 let message = format!("no response to {own} for {FAILURES} s");
                 match system_pods::mark_not_ready(&client, &namespace, pod, &message).await {
@@ -104,7 +121,12 @@ mod tests {
         let mut failures = Failures::default();
         let mut round = |healthy| {
             failures
-                .record(&[(failing, healthy), (hidden, false), (spare, true), (&last_agent, healthy)])
+                .record(&[
+                    (failing, healthy),
+                    (hidden, false),
+                    (spare, true),
+                    (&last_agent, healthy),
+                ])
                 .join(",")
         };
         let removed = [true, false, false, false, true, false, false, false, false].map(&mut round);

@@ -52,7 +52,11 @@ impl FilesSource {
         let watcher = Watcher::new(&directory, Arc::clone(&marks), Arc::clone(&wake));
         let (state, states) = watch::channel(Arc::default());
         Ok((
-            Self { reader: Reader::new(directory, marks, watcher, LastValid::new(copies)), wake, state },
+            Self {
+                reader: Reader::new(directory, marks, watcher, LastValid::new(copies)),
+                wake,
+                state,
+            },
             states,
         ))
     }
@@ -60,7 +64,9 @@ impl FilesSource {
     /// Reads the directory at once and after every change, until the drain. Events during a scan cause one more scan.
     pub async fn run(mut self, drain: DrainWatcher) {
         loop {
-            let Some((reader, scan)) = scan(self.reader).await else { return };
+            let Some((reader, scan)) = scan(self.reader).await else {
+                return;
+            };
             self.reader = reader;
             publish(&self.state, scan.state);
             tokio::select! {
@@ -90,9 +96,15 @@ fn publish(states: &watch::Sender<Arc<SourceState>>, state: SourceState) {
         if **last == state {
             return false;
         }
-        for problem in state.problems.iter().filter(|problem| !last.problems.contains(problem)) {
+        for problem in state
+            .problems
+            .iter()
+            .filter(|problem| !last.problems.contains(problem))
+        {
             match problem.severity {
-                Severity::Error => tracing::error!(%problem, "invalid file: using its last valid version"),
+                Severity::Error => {
+                    tracing::error!(%problem, "invalid file: using its last valid version")
+                }
                 Severity::Warning => tracing::warn!(%problem, "ignored"),
             }
         }

@@ -28,7 +28,10 @@ impl LastingFailures {
         present.retain(|_, causes| !causes.is_empty());
         self.0.retain(|kind, _| present.contains_key(kind));
         present.retain(|kind, _| now >= *self.0.entry(*kind).or_insert(now) + GRACE);
-        present.into_iter().map(|(kind, causes)| (kind, report_limits::causes(causes))).collect()
+        present
+            .into_iter()
+            .map(|(kind, causes)| (kind, report_limits::causes(causes)))
+            .collect()
     }
 }
 
@@ -38,51 +41,93 @@ impl StatusPage {
         let kubernetes = self.kubernetes.as_ref();
         let dns = kubernetes.and_then(|status| status.dns_problem.borrow().clone());
         let identity = kubernetes.and_then(|status| status.identity_problem.borrow().clone());
-        let backup = self.replica.as_ref().and_then(|replica| replica.backup_problem.borrow().clone());
+        let backup = self
+            .replica
+            .as_ref()
+            .and_then(|replica| replica.backup_problem.borrow().clone());
         let backup = backup.map(|error| format!("Secrets with the last valid state: {error}"));
-        let watches = kubernetes.into_iter().flat_map(|status| status.watches.watches());
-        let watches = watches.filter_map(|watch| Some(format!("{}: {}", watch.kind, watch.problem?)));
+        let watches = kubernetes
+            .into_iter()
+            .flat_map(|status| status.watches.watches());
+        let watches =
+            watches.filter_map(|watch| Some(format!("{}: {}", watch.kind, watch.problem?)));
         LocalFailures::from([
             (FailureKind::WatchesFailing, watches.collect()),
             (
                 FailureKind::WritesRejected,
-                kubernetes.into_iter().flat_map(failed_writes).chain(backup).collect(),
+                kubernetes
+                    .into_iter()
+                    .flat_map(failed_writes)
+                    .chain(backup)
+                    .collect(),
             ),
             (FailureKind::DnsNotForwarded, Vec::from_iter(dns)),
             (FailureKind::NodeSelfTestFailed, self.failed_nodes()),
             (FailureKind::ImportsIncomplete, self.missing_imports()),
             (FailureKind::ExportsUnavailable, self.missing_exports()),
-            (FailureKind::CaUnmanaged, self.trust_problem.borrow().iter().cloned().chain(identity).collect()),
+            (
+                FailureKind::CaUnmanaged,
+                self.trust_problem
+                    .borrow()
+                    .iter()
+                    .cloned()
+                    .chain(identity)
+                    .collect(),
+            ),
         ])
     }
 
     fn failed_nodes(&self) -> Vec<String> {
-        let capture = self.kubernetes.as_ref().map(|status| status.capture_failures.borrow().clone());
+        let capture = self
+            .kubernetes
+            .as_ref()
+            .map(|status| status.capture_failures.borrow().clone());
         let nodes = self_test_failures(&self.xds.nodes(), &capture.unwrap_or_default());
-        nodes.into_iter().map(|(node, cause)| format!("{node}: {cause}")).collect()
+        nodes
+            .into_iter()
+            .map(|(node, cause)| format!("{node}: {cause}"))
+            .collect()
     }
 
     fn missing_imports(&self) -> Vec<String> {
         let view = Arc::clone(&self.view.borrow());
-        let ports = self.kubernetes.as_ref().and_then(|status| status.ports_problem.borrow().clone());
+        let ports = self
+            .kubernetes
+            .as_ref()
+            .and_then(|status| status.ports_problem.borrow().clone());
         let left_out = over_budget(&view, &self.plan.cluster).into_iter().map(|(cluster, service)| {
             format!("{service} of {cluster} is ignored, because the exports of that cluster exceed their budget; remove some")
         });
-        let connected = self.gateways.all().into_iter().filter(|(_, gateway)| gateway.open_watches > 0);
+        let connected = self
+            .gateways
+            .all()
+            .into_iter()
+            .filter(|(_, gateway)| gateway.open_watches > 0);
         let of_gateways = connected.flat_map(|(name, gateway)| {
-            gateway.problems.into_iter().map(move |problem| format!("east-west gateway {name}: {problem}"))
+            gateway
+                .problems
+                .into_iter()
+                .map(move |problem| format!("east-west gateway {name}: {problem}"))
         });
-        ports.into_iter().chain(of_gateways).chain(left_out).collect()
+        ports
+            .into_iter()
+            .chain(of_gateways)
+            .chain(left_out)
+            .collect()
     }
 
     fn missing_exports(&self) -> Vec<String> {
         let has_exports = !self.local.borrow().exports.is_empty();
         let own = self.view.borrow().clusters.get(&self.plan.cluster).cloned();
         let mut causes = Vec::new();
-        if has_exports && own.is_some_and(|own| !own.has_no_inbound() && own.gateway_host_ports().is_empty())
+        if has_exports
+            && own.is_some_and(|own| !own.has_no_inbound() && own.gateway_host_ports().is_empty())
         {
-            causes
-                .extend(self.kubernetes.as_ref().and_then(|status| status.gateways.borrow().problem.clone()));
+            causes.extend(
+                self.kubernetes
+                    .as_ref()
+                    .and_then(|status| status.gateways.borrow().problem.clone()),
+            );
         }
         if let Some(client) = self.client.get() {
             for (service, state) in client.publish.borrow().exports.iter() {
@@ -96,20 +141,40 @@ impl StatusPage {
 }
 
 fn failed_writes(status: &KubernetesStatus) -> Vec<String> {
-    let of_imports = status.controller.as_ref().map(|controller| failed_imports(&controller.borrow()));
-    of_imports.into_iter().flatten().chain(status.write_errors.list()).collect()
+    let of_imports = status
+        .controller
+        .as_ref()
+        .map(|controller| failed_imports(&controller.borrow()));
+    of_imports
+        .into_iter()
+        .flatten()
+        .chain(status.write_errors.list())
+        .collect()
 }
 
 fn failed_imports(status: &ApplyStatus) -> Vec<String> {
     let paused = status.paused.iter().map(|writes| writes.message.clone());
-    let failing = status.failing.iter().map(|write| format!("{}: {}", write.object, write.message));
-    let reverted =
-        status.write_conflicts.iter().map(|object| format!("{object}: another controller keeps changing it"));
+    let failing = status
+        .failing
+        .iter()
+        .map(|write| format!("{}: {}", write.object, write.message));
+    let reverted = status
+        .write_conflicts
+        .iter()
+        .map(|object| format!("{object}: another controller keeps changing it"));
     // Some platforms publish the ClusterProperties themselves, and no traffic depends on them.
-    let foreign = status.unmanaged.iter().filter(|object| !object.starts_with("ClusterProperty "));
-    let foreign = foreign
-        .map(|object| format!("{object}: it belongs to another controller, so the import has no address"));
-    paused.chain(failing).chain(reverted).chain(foreign).collect()
+    let foreign = status
+        .unmanaged
+        .iter()
+        .filter(|object| !object.starts_with("ClusterProperty "));
+    let foreign = foreign.map(|object| {
+        format!("{object}: it belongs to another controller, so the import has no address")
+    });
+    paused
+        .chain(failing)
+        .chain(reverted)
+        .chain(foreign)
+        .collect()
 }
 
 #[cfg(test)]
@@ -122,7 +187,11 @@ mod tests {
     fn failure_is_reported_while_it_lasts_longer_than_the_grace_period() {
         let (mut lasting, start) = (LastingFailures::default(), Instant::now());
         let failures = |count: usize| -> LocalFailures {
-            [(FailureKind::WritesRejected, (0..count).map(|number| number.to_string()).collect())].into()
+            [(
+                FailureKind::WritesRejected,
+                (0..count).map(|number| number.to_string()).collect(),
+            )]
+            .into()
         };
         assert!(lasting.update(failures(1), start).is_empty());
         assert_eq!(lasting.update(failures(1), start + GRACE), failures(1));

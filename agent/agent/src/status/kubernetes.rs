@@ -40,8 +40,14 @@ impl KubernetesStatus {
             json!({"ok": status.ok(), "status": *status})
         });
         let gateways = Arc::clone(&self.gateways.borrow());
-        let external = gateways.external.iter().map(|gateway| gateway.address.to_string());
-        let named = gateways.named.iter().map(|gateway| format!("{}:{}", gateway.host, gateway.port));
+        let external = gateways
+            .external
+            .iter()
+            .map(|gateway| gateway.address.to_string());
+        let named = gateways
+            .named
+            .iter()
+            .map(|gateway| format!("{}:{}", gateway.host, gateway.port));
         let external: Vec<String> = external.chain(named).collect();
         json!({
             "watches": self.watches.watches(),

@@ -72,7 +72,11 @@ impl DataDir {
     /// # Errors
     /// If the directory belongs to another cluster, is in use, or was written by a newer version. It is not changed
     /// then.
-    pub fn open(path: &Path, clusterset: &TrustDomain, cluster: &ClusterId) -> Result<Self, DataDirError> {
+    pub fn open(
+        path: &Path,
+        clusterset: &TrustDomain,
+        cluster: &ClusterId,
+    ) -> Result<Self, DataDirError> {
         Self::open_with(path, clusterset, cluster, None)
     }
 
@@ -92,27 +96,53 @@ impl DataDir {
         files::create_private_dir(path)?;
         let lock = lock(&path.join("lock"), path)?;
         let mut owner = read_owner(path)?;
-        if let Some(Owner { clusterset: found, cluster: name, .. }) = &owner
+        if let Some(Owner {
+            clusterset: found,
+            cluster: name,
+            ..
+        }) = &owner
             && (found != clusterset || name != cluster)
         {
             let (clusterset, cluster) = (found.clone(), name.clone());
-            return Err(DataDirError::OtherCluster { path: path.to_owned(), clusterset, cluster });
+            return Err(DataDirError::OtherCluster {
+                path: path.to_owned(),
+                clusterset,
+                cluster,
+            });
         }
         if let Some(copy) = copy
             && let Some(copied) = owner_of(copy)?
         {
             if &copied.clusterset != clusterset || &copied.cluster != cluster {
-                let Owner { clusterset, cluster, .. } = copied;
-                return Err(DataDirError::CopyOfOtherCluster { clusterset, cluster });
+                let Owner {
+                    clusterset,
+                    cluster,
+                    ..
+                } = copied;
+                return Err(DataDirError::CopyOfOtherCluster {
+                    clusterset,
+                    cluster,
+                });
             }
-            restore(path, copy, owner.is_some_and(|owner| owner.instance == copied.instance))?;
+            restore(
+                path,
+                copy,
+                owner.is_some_and(|owner| owner.instance == copied.instance),
+            )?;
             owner = Some(copied);
         }
         let owner = match owner {
             Some(owner) => owner,
             None => {
-                let (clusterset, cluster, instance) = (clusterset.clone(), cluster.clone(), new_instance());
-                let owner = Owner { version: VERSION, clusterset, cluster, instance, cluster_ips: true };
+                let (clusterset, cluster, instance) =
+                    (clusterset.clone(), cluster.clone(), new_instance());
+                let owner = Owner {
+                    version: VERSION,
+                    clusterset,
+                    cluster,
+                    instance,
+                    cluster_ips: true,
+                };
                 write_json(&path.join(OWNER), &owner)?;
                 owner
             }
@@ -149,7 +179,9 @@ impl DataDir {
 
     /// Held while several identity files that belong together are read or written.
     pub(crate) fn lock_identity(&self) -> MutexGuard<'_, ()> {
-        self.identity_lock.lock().unwrap_or_else(PoisonError::into_inner)
+        self.identity_lock
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes over the files in which `copy` differs from its earlier version `base`, and returns all files. Blocking.
@@ -163,12 +195,14 @@ impl DataDir {
     ) -> Result<IdentityFiles, DataDirError> {
         let _lock = self.lock_identity();
         let own = self.identity_files()?;
-        let is_newer = |name: &&str| copy.get(*name) != base.get(*name) && copy.get(*name) != own.get(*name);
+        let is_newer =
+            |name: &&str| copy.get(*name) != base.get(*name) && copy.get(*name) != own.get(*name);
         for name in NAMES.into_iter().filter(is_newer) {
             let path = self.file(name);
             match copy.get(name) {
                 Some(bytes) => files::write_atomic(&path, bytes, 0o600)?,
-                None => remove_if_present(&path).map_err(|source| DataDirError::Remove { path, source })?,
+                None => remove_if_present(&path)
+                    .map_err(|source| DataDirError::Remove { path, source })?,
             }
             self.identity_restores.send_replace(());
         }
@@ -191,7 +225,8 @@ impl DataDir {
 
     /// Must be called after an identity file was written or removed.
     pub fn identity_changed(&self) {
-        self.identity_changes.send_modify(|count| *count = count.wrapping_add(1));
+        self.identity_changes
+            .send_modify(|count| *count = count.wrapping_add(1));
     }
 
     /// Changes whenever an identity file was written or removed.
@@ -216,8 +251,16 @@ impl DataDir {
 }
 
 fn lock(path: &Path, directory: &Path) -> Result<DirectoryLock, DataDirError> {
-    let failed = |source| DataDirError::Lock { path: path.to_owned(), source };
-    let file = File::options().create(true).truncate(false).write(true).open(path).map_err(failed)?;
+    let failed = |source| DataDirError::Lock {
+        path: path.to_owned(),
+        source,
+    };
+    let file = File::options()
+        .create(true)
+        .truncate(false)
+        .write(true)
+        .open(path)
+        .map_err(failed)?;
     match file.try_lock() {
         Ok(()) => Ok(DirectoryLock(file)),
         Err(std::fs::TryLockError::WouldBlock) => Err(DataDirError::InUse(directory.to_owned())),
@@ -229,9 +272,10 @@ fn lock(path: &Path, directory: &Path) -> Result<DirectoryLock, DataDirError> {
 fn read_owner(path: &Path) -> Result<Option<Owner>, DataDirError> {
     let file = path.join(OWNER);
     match read_json::<Versioned>(&file)? {
-        Some(Versioned { version }) if version > VERSION => {
-            Err(DataDirError::NewerVersion { path: path.to_owned(), found: version })
-        }
+        Some(Versioned { version }) if version > VERSION => Err(DataDirError::NewerVersion {
+            path: path.to_owned(),
+            found: version,
+        }),
         Some(_) => read_json::<Owner>(&file),
         None => Ok(None),
     }
@@ -239,8 +283,13 @@ fn read_owner(path: &Path) -> Result<Option<Owner>, DataDirError> {
 
 /// The owner of a copy; `None` if it contains no `agent.json`.
 fn owner_of(copy: &IdentityFiles) -> Result<Option<Owner>, DataDirError> {
-    let damaged = |source| DataDirError::DamagedCopy { name: OWNER, source };
-    let Some(bytes) = copy.get(OWNER) else { return Ok(None) };
+    let damaged = |source| DataDirError::DamagedCopy {
+        name: OWNER,
+        source,
+    };
+    let Some(bytes) = copy.get(OWNER) else {
+        return Ok(None);
+    };
     let Versioned { version } = serde_json::from_slice(bytes).map_err(damaged)?;
     if version > VERSION {
         return Err(DataDirError::NewerCopy { found: version });
@@ -269,7 +318,8 @@ fn restore(path: &Path, copy: &IdentityFiles, same_installation: bool) -> Result
 /// 16 random bytes, hex.
 fn new_instance() -> InstanceId {
     let text = format!("{:032x}", rand::random::<u128>());
-    text.parse().unwrap_or_else(|_| unreachable!("32 lower-case hex digits are an instance id"))
+    text.parse()
+        .unwrap_or_else(|_| unreachable!("32 lower-case hex digits are an instance id"))
 }
 
 /// Reads a file of at most 1 MiB; `None` if it does not exist.
@@ -290,21 +340,34 @@ pub(crate) fn remove_if_present(path: &Path) -> io::Result<()> {
 }
 
 /// Reads a JSON file; `None` if it does not exist.
-pub(crate) fn read_json<T: for<'de> Deserialize<'de>>(path: &Path) -> Result<Option<T>, DataDirError> {
-    let Some(bytes) = read_if_present(path)? else { return Ok(None) };
+pub(crate) fn read_json<T: for<'de> Deserialize<'de>>(
+    path: &Path,
+) -> Result<Option<T>, DataDirError> {
+    let Some(bytes) = read_if_present(path)? else {
+        return Ok(None);
+    };
     let parsed = serde_json::from_slice(&bytes);
-    parsed.map(Some).map_err(|source| DataDirError::Damaged { path: path.to_owned(), source })
+    parsed.map(Some).map_err(|source| DataDirError::Damaged {
+        path: path.to_owned(),
+        source,
+    })
 }
 
 /// Replaces a JSON file, mode 0600.
 pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), DataDirError> {
-    let bytes = serde_json::to_vec_pretty(value)
-        .map_err(|source| DataDirError::Damaged { path: path.to_owned(), source })?;
+    let bytes = serde_json::to_vec_pretty(value).map_err(|source| DataDirError::Damaged {
+        path: path.to_owned(),
+        source,
+    })?;
     Ok(files::write_atomic(path, &bytes, 0o600)?)
 }
 
 /// Replaces a JSON file in the background. A failure is only logged, because the agent works without the file.
-pub(crate) async fn save_json(path: PathBuf, value: impl Serialize + Send + 'static, content: &'static str) {
+pub(crate) async fn save_json(
+    path: PathBuf,
+    value: impl Serialize + Send + 'static,
+    content: &'static str,
+) {
     match tokio::task::spawn_blocking(move || write_json(&path, &value)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::error!(error = %chain(&error), content, "file not saved"),

@@ -64,7 +64,12 @@ mod tests {
     #[tokio::test]
     async fn egress_ports_survive_restart_and_damaged_file_is_ignored() {
         let root = tempfile::tempdir().unwrap();
-        let data = DataDir::open(root.path(), &"lab".parse().unwrap(), &"east".parse().unwrap()).unwrap();
+        let data = DataDir::open(
+            root.path(),
+            &"lab".parse().unwrap(),
+            &"east".parse().unwrap(),
+        )
+        .unwrap();
         let data = Arc::new(data);
         let range = PortRange::default();
         assert!(load(&data, range).is_none());
@@ -76,8 +81,13 @@ mod tests {
         ports.assign(["demo/echo:80".parse().unwrap()], &Default::default());
         changes.send_replace(Some(ports.save()));
         eventually(LONG, async || load(&data, range)).await.unwrap();
-        ports
-            .assign(["demo/echo:80".parse().unwrap(), "demo/echo:443".parse().unwrap()], &Default::default());
+        ports.assign(
+            [
+                "demo/echo:80".parse().unwrap(),
+                "demo/echo:443".parse().unwrap(),
+            ],
+            &Default::default(),
+        );
         changes.send_replace(Some(ports.save()));
         trigger.drain(LONG).await;
         task.await.unwrap();

@@ -79,13 +79,23 @@ impl IdentityMirror {
         stored: StoredIdentity,
     ) -> Result<Self, DataDirError> {
         let base = match stored {
-            StoredIdentity::Known(files) => {
-                Base { files: retain_known(files.unwrap_or_default()), is_assumed: false }
-            }
-            StoredIdentity::Unknown => Base { files: data.identity_files()?, is_assumed: true },
+            StoredIdentity::Known(files) => Base {
+                files: retain_known(files.unwrap_or_default()),
+                is_assumed: false,
+            },
+            StoredIdentity::Unknown => Base {
+                files: data.identity_files()?,
+                is_assumed: true,
+            },
         };
         let base = Arc::new(Mutex::new(base));
-        Ok(Self { data, store, base, problem: watch::Sender::new(None), in_sync: Gauge::default() })
+        Ok(Self {
+            data,
+            store,
+            base,
+            problem: watch::Sender::new(None),
+            in_sync: Gauge::default(),
+        })
     }
 
     /// Registers the metric `papers_kept`.
@@ -119,7 +129,10 @@ impl IdentityMirror {
         let mut base = self.base.lock().await;
         loop {
             let Versioned { entries, version } = self.store.load().await?;
-            let copy = Versioned { entries: retain_known(entries), version };
+            let copy = Versioned {
+                entries: retain_known(entries),
+                version,
+            };
             if !self.data.is_owner_of(&copy.entries) {
                 return Err(MirrorError::OtherInstallation);
             }
@@ -129,7 +142,10 @@ impl IdentityMirror {
             }
             // The files are small and rarely written.
             let files = self.data.merge_identity(&base.files, &copy.entries)?;
-            *base = Base { files: copy.entries.clone(), is_assumed: false };
+            *base = Base {
+                files: copy.entries.clone(),
+                is_assumed: false,
+            };
             if files == copy.entries {
                 return Ok(());
             }
@@ -147,7 +163,11 @@ impl IdentityMirror {
     ///
     /// # Errors
     /// [`MirrorError::OtherInstallation`]. Other errors are logged and retried.
-    pub async fn run(self, mut of_copy: Option<Changes>, drain: DrainWatcher) -> Result<(), MirrorError> {
+    pub async fn run(
+        self,
+        mut of_copy: Option<Changes>,
+        drain: DrainWatcher,
+    ) -> Result<(), MirrorError> {
         let mut changes = self.data.identity_changes();
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
         loop {

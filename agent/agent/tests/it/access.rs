@@ -57,7 +57,10 @@ struct Target {
 }
 
 /// Sends a request, and returns the response.
-async fn respond(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str) -> io::Result<String> {
+async fn respond(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: &str,
+) -> io::Result<String> {
     stream.write_all(request.as_bytes()).await?;
     let mut response = Vec::new();
     loop {
@@ -66,7 +69,9 @@ async fn respond(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str)
         }
         let text = String::from_utf8(response.clone()).unwrap();
         if let Some((headers, body)) = text.split_once("\r\n\r\n") {
-            let length = headers.lines().find_map(|header| header.strip_prefix("content-length: "));
+            let length = headers
+                .lines()
+                .find_map(|header| header.strip_prefix("content-length: "));
             if body.len() >= length.map_or(0, |length| length.parse().unwrap()) {
                 return Ok(text);
             }
@@ -92,10 +97,18 @@ impl Target {
     async fn start() -> Self {
         let mut sidecar = Sidecar::start().await;
         let exported = exported_route();
-        sidecar.gateways.exports.insert(port("demo/web", 80), exported);
+        sidecar
+            .gateways
+            .exports
+            .insert(port("demo/web", 80), exported);
         let endpoint = SocketAddr::new(sidecar.pod, INBOUND);
-        sidecar.cluster.extend(service("web", "10.96.0.1", ("undeclared", 80), &[endpoint]));
-        Self { sidecar, client: unused_address() }
+        sidecar
+            .cluster
+            .extend(service("web", "10.96.0.1", ("undeclared", 80), &[endpoint]));
+        Self {
+            sidecar,
+            client: unused_address(),
+        }
     }
 
     /// A CA for clients of the local cluster.
@@ -128,7 +141,14 @@ impl Target {
     async fn verdict(&self, page: &RoutesPage, caller: Caller<'_>, request: &str) -> Value {
         let (method, path) = request.split_once(' ').unwrap();
         let parameters = [
-            ("client", if let Caller::Workload(_, id) = caller { id } else { "none" }),
+            (
+                "client",
+                if let Caller::Workload(_, id) = caller {
+                    id
+                } else {
+                    "none"
+                },
+            ),
             ("address", &self.client.to_string()),
             ("method", method),
             ("path", path.trim_start_matches("http://[::1]")),
@@ -136,7 +156,8 @@ impl Target {
             ("header", "x-user: ana"),
         ];
         let (_, text) = page.send_to("access/demo/web", &parameters).await;
-        serde_json::from_str::<Value>(&text).expect(&text)["ports"][0]["decisions"][0]["verdict"].take()
+        serde_json::from_str::<Value>(&text).expect(&text)["ports"][0]["decisions"][0]["verdict"]
+            .take()
     }
 
     /// Sends `METHOD PATH`, and returns whether the application gets it.
@@ -154,7 +175,10 @@ impl Target {
     async fn try_send(&self, caller: Caller<'_>, request: &str) -> io::Result<String> {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(SocketAddr::new(self.client, 0)).unwrap();
-        let stream = socket.connect(SocketAddr::new(self.sidecar.pod, INBOUND)).await.unwrap();
+        let stream = socket
+            .connect(SocketAddr::new(self.sidecar.pod, INBOUND))
+            .await
+            .unwrap();
         let request = format!("{request} HTTP/1.1\r\nhost: Web.demo:80\r\nx-user: ana\r\n\r\n");
         let identity = match caller {
             Caller::Plain => return respond(stream, &request).await,
@@ -167,10 +191,16 @@ impl Target {
                 bundles: bundles([&self.sidecar.east]),
                 authorize: Arc::new(AllowAll),
             },
-            alpn: ["http/1.1", "istio"].map(|name| name.as_bytes().to_vec()).into(),
+            alpn: ["http/1.1", "istio"]
+                .map(|name| name.as_bytes().to_vec())
+                .into(),
         });
         let connector = TlsConnector::from(tls.unwrap());
-        respond(connector.connect(SNI.try_into().unwrap(), stream).await?, &request).await
+        respond(
+            connector.connect(SNI.try_into().unwrap(), stream).await?,
+            &request,
+        )
+        .await
     }
 }
 
@@ -179,8 +209,11 @@ async fn authorization_policies_decide_who_may_call_a_pod() {
     let mut target = Target::start().await;
     let (east, west) = (target.east(), Ca(Arc::clone(&target.sidecar.west.0)));
     let plain = Caller::Plain;
-    let [web, other] = ["spiffe://east.lab/ns/shop/sa/web", "spiffe://east.lab/ns/other/sa/web"]
-        .map(|id| Caller::Workload(&east, id));
+    let [web, other] = [
+        "spiffe://east.lab/ns/shop/sa/web",
+        "spiffe://east.lab/ns/other/sa/web",
+    ]
+    .map(|id| Caller::Workload(&east, id));
     let remote = Caller::Workload(&west, "spiffe://west.lab/ns/shop/sa/web");
 
     target.apply(&[]).await;
@@ -195,38 +228,134 @@ async fn authorization_policies_decide_who_may_call_a_pod() {
     let cases = [
         (json!({}), "GET /", [false; 4]),
         (allow(json!({})), "GET /", [true; 4]),
-        (allow(from(json!({ "namespaces": ["shop"] }))), "GET /", [false, true, false, false]),
         (
-            allow(from(json!({ "principals": ["spiffe://cluster.local/ns/shop/sa/web"] }))),
+            allow(from(json!({ "namespaces": ["shop"] }))),
             "GET /",
             [false, true, false, false],
         ),
-        (allow(from(json!({ "principals": ["*/ns/other/sa/web"] }))), "GET /", [false, false, true, false]),
-        (allow(from(json!({ "namespaces": ["*op"] }))), "GET /", [false, true, false, false]),
-        (allow(from(json!({ "principals": ["*"] }))), "GET /", [false, true, true, false]),
-        (allow(from(json!({ "principals": ["west.lab/ns/shop/*"] }))), "GET /", [false, false, false, true]),
-        (allow(from(json!({ "serviceAccounts": ["shop/web"] }))), "GET /", [false, true, false, false]),
-        (allow(from(json!({ "ipBlocks": [here] }))), "GET /", [true, true, true, false]),
-        (deny(from(json!({ "ipBlocks": ["192.0.2.1"] }))), "GET /", [true, true, true, false]),
-        (deny(from(json!({ "notNamespaces": ["shop"] }))), "GET /", [false, true, false, false]),
-        (deny(from(json!({ "principals": ["*"] }))), "GET /", [true, false, false, false]),
-        (allow(to(json!({ "methods": ["GET"], "paths": ["/a*"] }))), "GET /ab?c=d", [true; 4]),
-        (allow(to(json!({ "methods": ["GET"], "paths": ["/a*"] }))), "POST /ab", [false; 4]),
-        (allow(to(json!({ "paths": ["/a/{*}/c"] }))), "GET /a/b/c", [true; 4]),
-        (allow(to(json!({ "paths": ["/a/{*}/c"] }))), "GET /a/b/b/c", [false; 4]),
-        (deny(to(json!({ "paths": ["/admin*"] }))), "GET /x/../admin", [false; 4]),
-        (deny(to(json!({ "paths": ["/admin*"] }))), "GET /%2e/admin", [false; 4]),
-        (deny(to(json!({ "paths": ["/admin*"] }))), "GET /%61dmin", [false; 4]),
-        (deny(to(json!({ "paths": ["/admin*"] }))), "GET /;a/admin", [false; 4]),
-        (deny(to(json!({ "paths": ["/admin*"] }))), "GET /a%2Fb", [true; 4]),
-        (deny(to(json!({ "paths": ["/admin*"] }))), "GET /a.b/c", [true; 4]),
-        (allow(to(json!({ "hosts": ["web.*"] }))), "GET /", [true; 4]),
-        (deny(to(json!({ "hosts": ["web.demo"] }))), "GET /", [false; 4]),
-        (deny(to(json!({ "hosts": ["*"] }))), "GET http://[::1]/", [false; 4]),
-        (allow(to(json!({ "ports": ["15006"] }))), "GET /", [true; 4]),
-        (allow(to(json!({ "notPorts": ["15006"] }))), "GET /", [false; 4]),
         (
-            allow(json!({ "when": [{ "key": "request.headers[x-user]", "values": ["ana", "ben"] }] })),
+            allow(from(
+                json!({ "principals": ["spiffe://cluster.local/ns/shop/sa/web"] }),
+            )),
+            "GET /",
+            [false, true, false, false],
+        ),
+        (
+            allow(from(json!({ "principals": ["*/ns/other/sa/web"] }))),
+            "GET /",
+            [false, false, true, false],
+        ),
+        (
+            allow(from(json!({ "namespaces": ["*op"] }))),
+            "GET /",
+            [false, true, false, false],
+        ),
+        (
+            allow(from(json!({ "principals": ["*"] }))),
+            "GET /",
+            [false, true, true, false],
+        ),
+        (
+            allow(from(json!({ "principals": ["west.lab/ns/shop/*"] }))),
+            "GET /",
+            [false, false, false, true],
+        ),
+        (
+            allow(from(json!({ "serviceAccounts": ["shop/web"] }))),
+            "GET /",
+            [false, true, false, false],
+        ),
+        (
+            allow(from(json!({ "ipBlocks": [here] }))),
+            "GET /",
+            [true, true, true, false],
+        ),
+        (
+            deny(from(json!({ "ipBlocks": ["192.0.2.1"] }))),
+            "GET /",
+            [true, true, true, false],
+        ),
+        (
+            deny(from(json!({ "notNamespaces": ["shop"] }))),
+            "GET /",
+            [false, true, false, false],
+        ),
+        (
+            deny(from(json!({ "principals": ["*"] }))),
+            "GET /",
+            [true, false, false, false],
+        ),
+        (
+            allow(to(json!({ "methods": ["GET"], "paths": ["/a*"] }))),
+            "GET /ab?c=d",
+            [true; 4],
+        ),
+        (
+            allow(to(json!({ "methods": ["GET"], "paths": ["/a*"] }))),
+            "POST /ab",
+            [false; 4],
+        ),
+        (
+            allow(to(json!({ "paths": ["/a/{*}/c"] }))),
+            "GET /a/b/c",
+            [true; 4],
+        ),
+        (
+            allow(to(json!({ "paths": ["/a/{*}/c"] }))),
+            "GET /a/b/b/c",
+            [false; 4],
+        ),
+        (
+            deny(to(json!({ "paths": ["/admin*"] }))),
+            "GET /x/../admin",
+            [false; 4],
+        ),
+        (
+            deny(to(json!({ "paths": ["/admin*"] }))),
+            "GET /%2e/admin",
+            [false; 4],
+        ),
+        (
+            deny(to(json!({ "paths": ["/admin*"] }))),
+            "GET /%61dmin",
+            [false; 4],
+        ),
+        (
+            deny(to(json!({ "paths": ["/admin*"] }))),
+            "GET /;a/admin",
+            [false; 4],
+        ),
+        (
+            deny(to(json!({ "paths": ["/admin*"] }))),
+            "GET /a%2Fb",
+            [true; 4],
+        ),
+        (
+            deny(to(json!({ "paths": ["/admin*"] }))),
+            "GET /a.b/c",
+            [true; 4],
+        ),
+        (allow(to(json!({ "hosts": ["web.*"] }))), "GET /", [true; 4]),
+        (
+            deny(to(json!({ "hosts": ["web.demo"] }))),
+            "GET /",
+            [false; 4],
+        ),
+        (
+            deny(to(json!({ "hosts": ["*"] }))),
+            "GET http://[::1]/",
+            [false; 4],
+        ),
+        (allow(to(json!({ "ports": ["15006"] }))), "GET /", [true; 4]),
+        (
+            allow(to(json!({ "notPorts": ["15006"] }))),
+            "GET /",
+            [false; 4],
+        ),
+        (
+            allow(
+                json!({ "when": [{ "key": "request.headers[x-user]", "values": ["ana", "ben"] }] }),
+            ),
             "GET /",
             [true; 4],
         ),
@@ -246,7 +375,11 @@ async fn authorization_policies_decide_who_may_call_a_pod() {
         assert_eq!(allowed, expected, "{request} with {policy}");
         for (caller, expected) in [plain, web, other, remote].into_iter().zip(expected) {
             let expected = if expected { "allowed" } else { "refused" };
-            assert_eq!(target.verdict(&page, caller, request).await, expected, "{request} with {policy}");
+            assert_eq!(
+                target.verdict(&page, caller, request).await,
+                expected,
+                "{request} with {policy}"
+            );
         }
     }
 }
@@ -256,18 +389,35 @@ async fn audited_requests_are_logged_with_their_client() {
     let mut target = Target::start().await;
     let east = target.east();
     let rule = json!({ "to": [{ "operation": { "paths": ["/admin*"] } }] });
-    target.apply(&[json!({ "action": "AUDIT", "rules": [rule] })]).await;
+    target
+        .apply(&[json!({ "action": "AUDIT", "rules": [rule] })])
+        .await;
     let web = "spiffe://east.lab/ns/shop/sa/web";
     for path in ["/", "/admin?a=%22"] {
-        assert!(target.allows(Caller::Workload(&east, web), &format!("GET {path}")).await);
+        assert!(
+            target
+                .allows(Caller::Workload(&east, web), &format!("GET {path}"))
+                .await
+        );
     }
     let envoy = &target.sidecar.envoy;
-    let logged = eventually(DEADLINE, async || Some(envoy.requests()).filter(|lines| lines.len() >= 2));
+    let logged = eventually(DEADLINE, async || {
+        Some(envoy.requests()).filter(|lines| lines.len() >= 2)
+    });
     // It arrives twice, from the client and from the sidecar.
     let lines = logged.await.unwrap();
-    let lines: Vec<_> = lines.iter().map(|line| (&line["client"], &line["path"], &line["method"])).collect();
-    assert!(lines.contains(&(&json!(web), &json!("/admin?a=%22"), &json!("GET"))), "{lines:?}");
-    assert!(lines.iter().all(|(_, path, _)| *path == "/admin?a=%22"), "{lines:?}");
+    let lines: Vec<_> = lines
+        .iter()
+        .map(|line| (&line["client"], &line["path"], &line["method"]))
+        .collect();
+    assert!(
+        lines.contains(&(&json!(web), &json!("/admin?a=%22"), &json!("GET"))),
+        "{lines:?}"
+    );
+    assert!(
+        lines.iter().all(|(_, path, _)| *path == "/admin?a=%22"),
+        "{lines:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -276,12 +426,23 @@ async fn pod_whose_policies_are_unknown_accepts_nothing() {
     let selector = json!({ "matchLabels": { "app": "other" } });
     let policy = json!({ "selector": selector, "rules": [{}] });
     target.apply(std::slice::from_ref(&policy)).await;
-    assert!(target.allows(Caller::Plain, "GET /").await, "the policy is for other pods");
-    target.sidecar.cluster.retain(|resource| resource["kind"] != "Pod");
+    assert!(
+        target.allows(Caller::Plain, "GET /").await,
+        "the policy is for other pods"
+    );
+    target
+        .sidecar
+        .cluster
+        .retain(|resource| resource["kind"] != "Pod");
     target.apply(&[policy]).await;
     assert!(target.try_send(Caller::Plain, "GET /").await.is_err());
     assert!(
-        !target.allows(Caller::Workload(&target.east(), "spiffe://east.lab/ns/shop/sa/web"), "GET /").await
+        !target
+            .allows(
+                Caller::Workload(&target.east(), "spiffe://east.lab/ns/shop/sa/web"),
+                "GET /"
+            )
+            .await
     );
 }
 
@@ -290,13 +451,30 @@ async fn agent_knows_clients_that_send_plain_text() {
     let mut target = Target::start().await;
     target.apply(&[]).await;
     let east = target.east();
-    assert!(target.allows(Caller::Workload(&east, "spiffe://east.lab/ns/shop/sa/web"), "GET /").await);
+    assert!(
+        target
+            .allows(
+                Caller::Workload(&east, "spiffe://east.lab/ns/shop/sa/web"),
+                "GET /"
+            )
+            .await
+    );
     let other = std::mem::replace(&mut target.client, unused_address());
     assert!(target.allows(Caller::Plain, "GET /").await);
     let clients = &target.sidecar.plain_text;
-    let has_plain = async || clients.list().iter().any(|(client, ..)| *client == target.client);
+    let has_plain = async || {
+        clients
+            .list()
+            .iter()
+            .any(|(client, ..)| *client == target.client)
+    };
     assert!(eventually(DEADLINE, has_plain).await.is_ok());
     let clients = clients.list();
     let pod = SocketAddr::new(target.sidecar.pod, INBOUND);
-    assert!(clients.iter().all(|(client, to, _)| *client != other && *to == pod), "{clients:?}");
+    assert!(
+        clients
+            .iter()
+            .all(|(client, to, _)| *client != other && *to == pod),
+        "{clients:?}"
+    );
 }

@@ -70,20 +70,47 @@ async fn agent_restarts_with_cached_state_without_api_server_and_federation() {
         catalog.put(Item::Vip("demo/echo".parse().unwrap(), vip));
     });
 
-    let agent = RunningAgent::start(config(root.path(), &server)).await.unwrap();
-    assert!(agent.addresses.control.is_some(), "the agent listens for gateways in other pods");
-    agent.wait_status("export committed", |page| export_state(page) == Some("committed")).await;
+    let agent = RunningAgent::start(config(root.path(), &server))
+        .await
+        .unwrap();
+    assert!(
+        agent.addresses.control.is_some(),
+        "the agent listens for gateways in other pods"
+    );
+    agent
+        .wait_status("export committed", |page| {
+            export_state(page) == Some("committed")
+        })
+        .await;
     let external = json!(["10.0.1.5:15443", "10.0.1.6:15443"]);
-    let page =
-        agent.wait_status("gateways", |page| page["kubernetes"]["gateways"]["external"] == external).await;
-    assert_eq!(page["kubernetes"]["controller"], Value::Null, "write = false");
+    let page = agent
+        .wait_status("gateways", |page| {
+            page["kubernetes"]["gateways"]["external"] == external
+        })
+        .await;
+    assert_eq!(
+        page["kubernetes"]["controller"],
+        Value::Null,
+        "write = false"
+    );
     // The fake API server rejects Secrets. The agent reports that and continues.
     let problem = page["kubernetes"]["papers"]["problem"].as_str();
-    assert!(problem.unwrap().contains("Secret isthmus-system/isthmus-agent"), "{page:#}");
-    let page = agent.wait_status("import", |page| page["imports"][0]["vip"] == "240.240.0.5").await;
+    assert!(
+        problem
+            .unwrap()
+            .contains("Secret isthmus-system/isthmus-agent"),
+        "{page:#}"
+    );
+    let page = agent
+        .wait_status("import", |page| page["imports"][0]["vip"] == "240.240.0.5")
+        .await;
     let read_when_written = async |name: &str, text: &str| {
         let path = root.path().join("data").join(name);
-        let read = async || fs::read_to_string(&path).ok().filter(|content| content.contains(text));
+        let read = async || {
+            fs::read_to_string(&path)
+                .ok()
+                .filter(|content| content.contains(text))
+        };
         eventually(DEADLINE, read).await.unwrap()
     };
     let egress_ports = read_when_written("egress-ports.json", "demo/echo:80").await;
@@ -92,17 +119,26 @@ async fn agent_restarts_with_cached_state_without_api_server_and_federation() {
 
     let config = config(root.path(), &server);
     drop(server);
-    fs::write(root.path().join("kubeconfig"), kubeconfig(&format!("http://{}", closed_address().await)))
-        .unwrap();
+    fs::write(
+        root.path().join("kubeconfig"),
+        kubeconfig(&format!("http://{}", closed_address().await)),
+    )
+    .unwrap();
     let instance = page["instance"].clone();
     let agent = RunningAgent::start(config).await.unwrap();
     let page = agent.status.render();
     assert_eq!(page["instance"], instance);
     assert_eq!(page["upstream"]["connected"], false);
     assert_eq!(page["imports"][0]["vip"], "240.240.0.5");
-    assert_eq!(page["exports"][0]["service"], "demo/echo", "from the stored objects");
+    assert_eq!(
+        page["exports"][0]["service"], "demo/echo",
+        "from the stored objects"
+    );
     assert_eq!(page["source"]["loaded"], true);
-    assert_eq!(read_when_written("egress-ports.json", "").await, egress_ports);
+    assert_eq!(
+        read_when_written("egress-ports.json", "").await,
+        egress_ports
+    );
     agent.stop().await;
 }
 
@@ -114,11 +150,15 @@ async fn agent_in_a_pod_waits_for_its_join_token() {
     let api = FakeApi::start().await;
     api.kubeconfig(root.path());
     let (trigger, process) = Process::new("agent");
-    let agent = Agent::bind(config(root.path(), &server), &process).await.unwrap();
+    let agent = Agent::bind(config(root.path(), &server), &process)
+        .await
+        .unwrap();
     let status = agent.status();
     let reports_missing_token = async || {
         let page = status.render();
-        page["upstream"]["problem"].as_str().is_some_and(|problem| problem.starts_with("join token: "))
+        page["upstream"]["problem"]
+            .as_str()
+            .is_some_and(|problem| problem.starts_with("join token: "))
     };
     let provide_token = async {
         eventually(DEADLINE, reports_missing_token).await.unwrap();
@@ -150,14 +190,20 @@ async fn gateway_of_istio_gets_envoys() {
         "tls": { "mode": "SIMPLE", "credentialName": "missing" },
     });
     let spec = json!({ "selector": { "istio": "ingressgateway" }, "servers": [server_without_certificate] });
-    api.put(GATEWAYS, json!({ "metadata": { "namespace": "demo", "name": "public" }, "spec": spec }));
+    api.put(
+        GATEWAYS,
+        json!({ "metadata": { "namespace": "demo", "name": "public" }, "spec": spec }),
+    );
     let sidecars = "sidecars = { proxy_image = 'envoy', webhook = '127.0.0.1:0', ingress = {} }";
-    let agent = RunningAgent::start(config_with(root.path(), &server, sidecars)).await.unwrap();
+    let agent = RunningAgent::start(config_with(root.path(), &server, sidecars))
+        .await
+        .unwrap();
     agent
         .wait_status("the missing Secret", |page| {
             let problems = page["source"]["problems"].as_array().unwrap();
             problems.iter().any(|problem| {
-                problem["reason"] == "invalid_certificate" && problem["object"] == "Istio Gateway demo/public"
+                problem["reason"] == "invalid_certificate"
+                    && problem["object"] == "Istio Gateway demo/public"
             })
         })
         .await;
@@ -180,7 +226,9 @@ async fn export_loses_an_endpoint_when_a_pod_of_another_namespace_gets_its_addre
     api.export("echo");
     create_gateways(&api, &["10.0.1.5"]);
     let sidecars = "sidecars = { proxy_image = 'envoy', webhook = '127.0.0.1:0' }";
-    let agent = RunningAgent::start(config_with(root.path(), &server, sidecars)).await.unwrap();
+    let agent = RunningAgent::start(config_with(root.path(), &server, sidecars))
+        .await
+        .unwrap();
     let has_ready = async |count| {
         let is_published = async || {
             let catalog = federation.catalog.borrow();
@@ -194,12 +242,16 @@ async fn export_loses_an_endpoint_when_a_pod_of_another_namespace_gets_its_addre
     has_ready(1).await;
 
     let status = json!({"podIPs": [{"ip": "10.0.0.1"}]});
-    api.put(PODS, json!({"metadata": {"namespace": "shop", "name": "db"}, "status": status}));
+    api.put(
+        PODS,
+        json!({"metadata": {"namespace": "shop", "name": "db"}, "status": status}),
+    );
     has_ready(0).await;
     let is_reported = |page: &Value| {
         let mut problems = page["source"]["problems"].as_array().unwrap().iter();
-        problems
-            .any(|problem| problem["reason"] == "address_in_use" && problem["object"] == "Service demo/echo")
+        problems.any(|problem| {
+            problem["reason"] == "address_in_use" && problem["object"] == "Service demo/echo"
+        })
     };
     agent.wait_status("the finding", is_reported).await;
     agent.stop().await;

@@ -69,10 +69,20 @@ async fn agent_keeps_exports_and_imports_through_invalid_files_and_without_serve
         catalog.put(Item::Vip("demo/echo".parse().unwrap(), vip));
     });
 
-    let agent = RunningAgent::start(config(root.path(), &server)).await.unwrap();
-    let page = agent.wait_status("export committed", |page| export_state(page) == Some("committed")).await;
+    let agent = RunningAgent::start(config(root.path(), &server))
+        .await
+        .unwrap();
+    let page = agent
+        .wait_status("export committed", |page| {
+            export_state(page) == Some("committed")
+        })
+        .await;
     assert_eq!(page["source"]["ok"], true);
-    let page = agent.wait_status("import", |page| page["imports"][0]["service"] == "demo/echo").await;
+    let page = agent
+        .wait_status("import", |page| {
+            page["imports"][0]["service"] == "demo/echo"
+        })
+        .await;
     assert_eq!(page["imports"][0]["vip"], "127.241.0.5");
     assert_eq!(page["imports"][0]["clusters"][0], "east");
     assert!(federation.requests(|requests| requests.published.contains(&"1 bundle".to_owned())));
@@ -83,17 +93,28 @@ async fn agent_keeps_exports_and_imports_through_invalid_files_and_without_serve
     .unwrap();
 
     // The agent reports an invalid object, and keeps the last valid one.
-    fs::write(&file, format!("{ECHO}---{EXPORT}").replace("port: 80}", "port: 0}")).unwrap();
-    let page = agent.wait_status("invalid object", |page| page["source"]["ok"] == false).await;
+    fs::write(
+        &file,
+        format!("{ECHO}---{EXPORT}").replace("port: 80}", "port: 0}"),
+    )
+    .unwrap();
+    let page = agent
+        .wait_status("invalid object", |page| page["source"]["ok"] == false)
+        .await;
     let problem = &page["source"]["problems"][0];
-    assert_eq!((&problem["file"], &problem["line"]), (&"echo.yaml".into(), &9.into()));
+    assert_eq!(
+        (&problem["file"], &problem["line"]),
+        (&"echo.yaml".into(), &9.into())
+    );
     assert_eq!(problem["field"], "spec.ports[0].port");
     assert_eq!(export_state(&page), Some("committed"));
 
     // After a restart without reachable servers, the agent has the same instance id and imports.
     let instance = page["instance"].clone();
     fs::write(&file, format!("{ECHO}---{EXPORT}")).unwrap();
-    agent.wait_status("valid objects", |page| page["source"]["ok"] == true).await;
+    agent
+        .wait_status("valid objects", |page| page["source"]["ok"] == true)
+        .await;
     agent.stop().await;
     let mut config = config(root.path(), &server);
     config.token_file = None;
@@ -113,12 +134,24 @@ async fn agent_withdraws_removed_export() {
     let root = create_root(&federation);
     fs::write(root.path().join("objects/echo.yaml"), ECHO).unwrap();
     fs::write(root.path().join("objects/export.yaml"), EXPORT).unwrap();
-    let agent = RunningAgent::start(config(root.path(), &server)).await.unwrap();
-    agent.wait_status("export committed", |page| export_state(page) == Some("committed")).await;
+    let agent = RunningAgent::start(config(root.path(), &server))
+        .await
+        .unwrap();
+    agent
+        .wait_status("export committed", |page| {
+            export_state(page) == Some("committed")
+        })
+        .await;
     fs::remove_file(root.path().join("objects/export.yaml")).unwrap();
-    agent.wait_status("export withdrawn", |page| export_state(page).is_none()).await;
-    let is_exported =
-        federation.catalog.borrow().items.values().any(|(_, item)| matches!(item, Item::Export(_)));
+    agent
+        .wait_status("export withdrawn", |page| export_state(page).is_none())
+        .await;
+    let is_exported = federation
+        .catalog
+        .borrow()
+        .items
+        .values()
+        .any(|(_, item)| matches!(item, Item::Export(_)));
     assert!(!is_exported);
     agent.stop().await;
 }
@@ -129,38 +162,73 @@ async fn agent_start_errors_name_the_cause() {
     let server = federation.start(1).await;
     let root = create_root(&federation);
     let base = config(root.path(), &server);
-    let start_error = async |config: Config| RunningAgent::start(config).await.map(|_| ()).unwrap_err();
+    let start_error =
+        async |config: Config| RunningAgent::start(config).await.map(|_| ()).unwrap_err();
 
     write_token(&root.path().join("other-cluster"), &federation, "west");
     fs::write(root.path().join("malformed"), "isthmus1.east").unwrap();
     let cases = [
-        (Some("other-cluster"), "holds a token for cluster west, and this is the agent of east"),
+        (
+            Some("other-cluster"),
+            "holds a token for cluster west, and this is the agent of east",
+        ),
         (Some("malformed"), "does not hold a join token"),
         (None, "isthmus token create"),
     ];
     for (file, message) in cases {
         let token_file = file.map(|name| root.path().join(name));
-        let failure = start_error(Config { token_file, ..base.clone() }).await;
+        let failure = start_error(Config {
+            token_file,
+            ..base.clone()
+        })
+        .await;
         assert_eq!(failure.exit(), Exit::Usage, "{failure}");
         assert!(failure.to_string().contains(message), "{failure}");
     }
 
-    federation.configure(|behavior| behavior.token_used_by = Some(federation_model::token::KeyHash([7; 32])));
+    federation.configure(|behavior| {
+        behavior.token_used_by = Some(federation_model::token::KeyHash([7; 32]))
+    });
     let failure = start_error(base.clone()).await;
     assert_eq!(failure.exit(), Exit::Unavailable);
-    assert!(failure.to_string().contains("the join token was already used"), "{failure}");
+    assert!(
+        failure
+            .to_string()
+            .contains("the join token was already used"),
+        "{failure}"
+    );
     federation.configure(|behavior| behavior.token_used_by = None);
 
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let failure = start_error(Config { http: listener.local_addr().unwrap(), ..base.clone() }).await;
-    assert_eq!(failure.exit(), Exit::Unavailable, "the port is in use: {failure}");
+    let failure = start_error(Config {
+        http: listener.local_addr().unwrap(),
+        ..base.clone()
+    })
+    .await;
+    assert_eq!(
+        failure.exit(),
+        Exit::Unavailable,
+        "the port is in use: {failure}"
+    );
 
     let agent = RunningAgent::start(base.clone()).await.unwrap();
     let failure = start_error(base.clone()).await;
     assert_eq!(failure.exit(), Exit::Unavailable);
-    assert!(failure.to_string().contains("is in use by another agent"), "{failure}");
+    assert!(
+        failure.to_string().contains("is in use by another agent"),
+        "{failure}"
+    );
     agent.stop().await;
-    let failure = start_error(Config { cluster: "west".parse().unwrap(), ..base }).await;
+    let failure = start_error(Config {
+        cluster: "west".parse().unwrap(),
+        ..base
+    })
+    .await;
     assert_eq!(failure.exit(), Exit::Io);
-    assert!(failure.to_string().contains("belongs to cluster east of lab"), "{failure}");
+    assert!(
+        failure
+            .to_string()
+            .contains("belongs to cluster east of lab"),
+        "{failure}"
+    );
 }

@@ -37,7 +37,10 @@ struct Cluster {
 
 impl Cluster {
     fn new(resources: impl IntoIterator<Item = Value>) -> Self {
-        let network = PodNetwork { condition: Some(true), ..PodNetwork::default() };
+        let network = PodNetwork {
+            condition: Some(true),
+            ..PodNetwork::default()
+        };
         Self {
             mode: Some("ambient"),
             network,
@@ -62,26 +65,48 @@ impl Cluster {
             ("kube-system", "proxy-a", "isthmus-node", "a"),
             ("kube-system", "proxy-b", "isthmus-node", "b"),
         ];
-        let pods = pods.into_iter().zip(1..).map(|((namespace, name, account, node), host)| {
-            let mut pod = pod(
-                name,
-                account,
-                format!("10.0.0.{host}"),
-                if name == "web" { self.labels.clone() } else { json!({}) },
-            );
-            (pod["metadata"]["namespace"], pod["spec"]["nodeName"]) = (namespace.into(), node.into());
-            pod
-        });
+        let pods = pods
+            .into_iter()
+            .zip(1..)
+            .map(|((namespace, name, account, node), host)| {
+                let mut pod = pod(
+                    name,
+                    account,
+                    format!("10.0.0.{host}"),
+                    if name == "web" {
+                        self.labels.clone()
+                    } else {
+                        json!({})
+                    },
+                );
+                (pod["metadata"]["namespace"], pod["spec"]["nodeName"]) =
+                    (namespace.into(), node.into());
+                pod
+            });
         let mut all = Resources::decode(&pods.chain(self.resources.clone()).collect::<Vec<_>>());
         for (key, pod) in std::mem::take(&mut all.mesh.pods) {
-            let network = Some(PodNetwork { uid: key.name.to_string(), ..self.network.clone() }.into());
-            all.mesh
-                .pods_without_sidecar
-                .insert(key, MeshPod { network, ..Arc::unwrap_or_clone(pod) }.into());
+            let network = Some(
+                PodNetwork {
+                    uid: key.name.to_string(),
+                    ..self.network.clone()
+                }
+                .into(),
+            );
+            all.mesh.pods_without_sidecar.insert(
+                key,
+                MeshPod {
+                    network,
+                    ..Arc::unwrap_or_clone(pod)
+                }
+                .into(),
+            );
         }
-        all.mesh.namespaces.extend(
-            self.mode.map(|mode| (parse("demo"), Arc::new([(MODE_LABEL.into(), mode.into())].into()))),
-        );
+        all.mesh.namespaces.extend(self.mode.map(|mode| {
+            (
+                parse("demo"),
+                Arc::new([(MODE_LABEL.into(), mode.into())].into()),
+            )
+        }));
         all.mesh = AmbientSettings {
             system: parse("isthmus-system"),
             nodes: parse("kube-system"),
@@ -90,7 +115,10 @@ impl Cluster {
         }
         .enroll(&all.mesh, &all.objects.workload_entries);
         all.translate(
-            &mut Translator::new(MeshSettings { semantics: self.semantics, ..settings() }),
+            &mut Translator::new(MeshSettings {
+                semantics: self.semantics,
+                ..settings()
+            }),
             federation,
         )
     }
@@ -112,15 +140,27 @@ fn only_pods_of_the_node_namespace_are_node_proxies() {
     let mut all = Resources::decode(&pods);
     all.mesh.pods_without_sidecar = std::mem::take(&mut all.mesh.pods);
     let (system, nodes) = (parse("isthmus-system"), parse("nodes"));
-    let ambient = Some(AmbientSettings { system, nodes, reads_istio_label: false, has_machines: false });
-    let mut translator = Translator::new(MeshSettings { ambient, ..settings() });
-    let ir = all.translate(&mut translator, crate::support::config([])).ir;
+    let ambient = Some(AmbientSettings {
+        system,
+        nodes,
+        reads_istio_label: false,
+        has_machines: false,
+    });
+    let mut translator = Translator::new(MeshSettings {
+        ambient,
+        ..settings()
+    });
+    let ir = all
+        .translate(&mut translator, crate::support::config([]))
+        .ir;
     assert_eq!(Vec::from_iter(ir.nodes.keys()), ["nodes"]);
 }
 
 fn update(config: &mut NodeConfig, last: Option<&Ir>, ir: &Ir) {
     let message = serde_json::to_vec(&Changes::between(last, ir, "proxy-a").unwrap()).unwrap();
-    serde_json::from_slice::<Changes>(&message).unwrap().apply(config);
+    serde_json::from_slice::<Changes>(&message)
+        .unwrap()
+        .apply(config);
 }
 
 fn authorize(config: &NodeConfig, client: Option<&str>) -> Result<(), String> {
@@ -133,39 +173,87 @@ fn authorize(config: &NodeConfig, client: Option<&str>) -> Result<(), String> {
         service: Some(parse("demo/web:80")),
         hop: Hop::Direct,
     };
-    config.pods["web"].member.as_ref().unwrap().authorize(config.federation.as_ref().unwrap(), &inbound)
+    config.pods["web"]
+        .member
+        .as_ref()
+        .unwrap()
+        .authorize(config.federation.as_ref().unwrap(), &inbound)
 }
 
 fn policy(action: &str, rule: Value) -> Value {
-    resource("AuthorizationPolicy", "rule", json!({"action": action, "rules": [rule]}))
+    resource(
+        "AuthorizationPolicy",
+        "rule",
+        json!({"action": action, "rules": [rule]}),
+    )
 }
 
 #[test]
 fn clients_use_mtls_only_while_a_pod_is_labeled_and_redirected() {
-    let redirected = |condition| PodNetwork { condition, ..PodNetwork::default() };
+    let redirected = |condition| PodNetwork {
+        condition,
+        ..PodNetwork::default()
+    };
     let cases = [
         ("joining", Some("ambient"), redirected(None), (true, false)),
-        ("joined", Some("ambient"), redirected(Some(true)), (true, true)),
-        ("new", Some("ambient"), PodNetwork { waits_for_rules: true, ..redirected(None) }, (true, true)),
+        (
+            "joined",
+            Some("ambient"),
+            redirected(Some(true)),
+            (true, true),
+        ),
+        (
+            "new",
+            Some("ambient"),
+            PodNetwork {
+                waits_for_rules: true,
+                ..redirected(None)
+            },
+            (true, true),
+        ),
         (
             "joining again",
             Some("ambient"),
-            PodNetwork { waits_for_rules: true, ..redirected(Some(false)) },
+            PodNetwork {
+                waits_for_rules: true,
+                ..redirected(Some(false))
+            },
             (true, false),
         ),
-        ("leaving", Some("none"), redirected(Some(true)), (false, false)),
-        ("namespace is deleted", None, redirected(Some(true)), (true, true)),
+        (
+            "leaving",
+            Some("none"),
+            redirected(Some(true)),
+            (false, false),
+        ),
+        (
+            "namespace is deleted",
+            None,
+            redirected(Some(true)),
+            (true, true),
+        ),
         (
             "other sidecar",
             Some("ambient"),
-            PodNetwork { has_proxy: true, ..redirected(None) },
+            PodNetwork {
+                has_proxy: true,
+                ..redirected(None)
+            },
             (false, false),
         ),
     ];
     for (name, mode, network, expected) in cases {
-        let config = Cluster { mode, network, ..Cluster::new([]) }.config();
+        let config = Cluster {
+            mode,
+            network,
+            ..Cluster::new([])
+        }
+        .config();
         assert_eq!(
-            (config.pods["web"].member.is_some(), config.route("demo/web", parse(WEB)).is_some()),
+            (
+                config.pods["web"].member.is_some(),
+                config.route("demo/web", parse(WEB)).is_some()
+            ),
             expected,
             "{name}"
         );
@@ -176,21 +264,33 @@ fn clients_use_mtls_only_while_a_pod_is_labeled_and_redirected() {
 
 #[test]
 fn changes_lead_to_the_same_configuration_as_a_new_stream() {
-    let with_service = |name, address| Cluster::new(service(name, address, ("http", 80), &[parse(WEB)]));
+    let with_service =
+        |name, address| Cluster::new(service(name, address, ("http", 80), &[parse(WEB)]));
     let clusters = [
         with_service("web", "10.96.0.1"),
         with_service("web", "10.96.0.2"),
         with_service("other", "10.96.0.1"),
-        Cluster { mode: Some("none"), ..with_service("web", "10.96.0.1") },
+        Cluster {
+            mode: Some("none"),
+            ..with_service("web", "10.96.0.1")
+        },
         Cluster::new([policy("DENY", json!({}))]),
     ];
-    assert!(clusters[0].config().route("demo/web", parse("10.96.0.1:80")).is_some());
+    assert!(
+        clusters[0]
+            .config()
+            .route("demo/web", parse("10.96.0.1:80"))
+            .is_some()
+    );
     for from in &clusters {
         assert_eq!(
             Changes::between(Some(&from.translate()), &from.translate(), "proxy-a"),
             Some(Changes::default())
         );
-        for (to, last) in clusters.iter().flat_map(|to| [(to, None), (to, Some(from.translate()))]) {
+        for (to, last) in clusters
+            .iter()
+            .flat_map(|to| [(to, None), (to, Some(from.translate()))])
+        {
             let mut config = from.config();
             update(&mut config, last.as_deref(), &to.translate());
             assert_eq!(config, to.config());
@@ -207,20 +307,31 @@ fn node_proxy_denies_what_it_cannot_check() {
         policy("DENY", get),
         resource("RequestAuthentication", "tokens", tokens),
     ] {
-        let reason = authorize(&Cluster::new([policy]).config(), Some("east.lab/ns/demo/sa/db")).unwrap_err();
+        let reason = authorize(
+            &Cluster::new([policy]).config(),
+            Some("east.lab/ns/demo/sa/db"),
+        )
+        .unwrap_err();
         assert!(reason.ends_with(" a sidecar"), "{reason}");
     }
 }
 
 #[test]
 fn node_proxy_requires_mtls_and_an_export_to_the_cluster_of_the_client() {
-    let mut config =
-        Cluster::new([resource("PeerAuthentication", "all", json!({"mtls": {"mode": "STRICT"}}))]).config();
+    let mut config = Cluster::new([resource(
+        "PeerAuthentication",
+        "all",
+        json!({"mtls": {"mode": "STRICT"}}),
+    )])
+    .config();
     let federation = Arc::make_mut(config.federation.as_mut().unwrap());
-    Arc::make_mut(&mut federation.trust).cluster_domains =
-        ["west", "south"].map(|name| (parse(&format!("{name}.lab")), parse(name))).into();
-    Arc::make_mut(&mut federation.exports)
-        .insert(parse("demo/web:80"), ExportScope::Clusters([parse("west")].into()));
+    Arc::make_mut(&mut federation.trust).cluster_domains = ["west", "south"]
+        .map(|name| (parse(&format!("{name}.lab")), parse(name)))
+        .into();
+    Arc::make_mut(&mut federation.exports).insert(
+        parse("demo/web:80"),
+        ExportScope::Clusters([parse("west")].into()),
+    );
     for allowed in ["east.lab/ns/demo/sa/db", "west.lab/ns/demo/sa/db"] {
         assert_eq!(authorize(&config, Some(allowed)), Ok(()));
     }

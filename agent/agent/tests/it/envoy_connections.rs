@@ -41,13 +41,20 @@ impl Setup {
     }
 
     /// The first of `cas` belongs to this cluster.
-    async fn new(cas: &[&Ca], services: impl IntoIterator<Item = (&'static str, Arc<ImportedPort>)>) -> Self {
+    async fn new(
+        cas: &[&Ca],
+        services: impl IntoIterator<Item = (&'static str, Arc<ImportedPort>)>,
+    ) -> Self {
         let agent = LocalApiServer::start(cas[0]).await;
         let proxy = SocketAddr::new(unused_address(), 15001);
         let with_vip = |(service, listener): (_, Arc<ImportedPort>)| {
             (
                 port(service, 80),
-                ImportedPort::new(PortEndpoints { vip: vec![proxy.ip()], ..listener.port.clone() }).into(),
+                ImportedPort::new(PortEndpoints {
+                    vip: vec![proxy.ip()],
+                    ..listener.port.clone()
+                })
+                .into(),
             )
         };
         let egress: BTreeMap<_, _> = services.into_iter().map(with_vip).collect();
@@ -56,31 +63,62 @@ impl Setup {
             ..config(["east", "west"].into_iter().zip(cas.iter().copied()))
         });
         let envoy = start_envoy(&agent, "client", proxy).await;
-        Self { agent, envoy, proxy }
+        Self {
+            agent,
+            envoy,
+            proxy,
+        }
     }
 
     async fn get(&self, service: &str, path: &str) -> (u16, String) {
-        http_get(self.proxy, &format!("{service}.demo.svc.clusterset.local"), path).await.unwrap()
+        http_get(
+            self.proxy,
+            &format!("{service}.demo.svc.clusterset.local"),
+            path,
+        )
+        .await
+        .unwrap()
     }
 }
 
 async fn start_envoy(agent: &LocalApiServer, node: &str, proxy: SocketAddr) -> Envoy {
-    let meta = NodeMeta { outbound: Some(proxy), bind_vips: true, ..workload() };
-    let envoy = Envoy::start(agent, node, XdsProtocol::Delta, meta, &["cds", "eds", "lds", "rds"]).await;
-    envoy.wait_stat("listener_manager.total_listeners_warming", 0).await;
+    let meta = NodeMeta {
+        outbound: Some(proxy),
+        bind_vips: true,
+        ..workload()
+    };
+    let envoy = Envoy::start(
+        agent,
+        node,
+        XdsProtocol::Delta,
+        meta,
+        &["cds", "eds", "lds", "rds"],
+    )
+    .await;
+    envoy
+        .wait_stat("listener_manager.total_listeners_warming", 0)
+        .await;
     envoy.wait_stat("cluster_manager.warming_clusters", 0).await;
     envoy
 }
 
-fn service(app: AppProtocol, groups: impl IntoIterator<Item = Vec<SocketAddr>>) -> Arc<ImportedPort> {
-    let groups = groups.into_iter().map(|group| group.into_iter().map(plain_target).collect());
+fn service(
+    app: AppProtocol,
+    groups: impl IntoIterator<Item = Vec<SocketAddr>>,
+) -> Arc<ImportedPort> {
+    let groups = groups
+        .into_iter()
+        .map(|group| group.into_iter().map(plain_target).collect());
     egress("127.0.0.1", app, groups)
 }
 
 #[tokio::test]
 async fn http2_requests_leave_a_gateway_that_the_agent_demotes() {
     let (east, west) = (Ca::new("east"), Ca::new("west"));
-    let (trusted, gateway_id) = (bundles([&east, &west]), infra::gateway_id(&trust_domain("west")));
+    let (trusted, gateway_id) = (
+        bundles([&east, &west]),
+        infra::gateway_id(&trust_domain("west")),
+    );
     let (first, _) = remote_gateway(&west, &gateway_id, trusted.clone(), "first").await;
     let (second, _) = remote_gateway(&west, &gateway_id, trusted, "second").await;
     let silent = CancellationToken::new();
@@ -91,12 +129,22 @@ async fn http2_requests_leave_a_gateway_that_the_agent_demotes() {
     let setup = Setup::new(&[&east, &west], [("demo/grpc", grpc.clone())]).await;
     assert_eq!(setup.get("grpc", "/").await, (200, "first".to_owned()));
     silent.cancel();
-    Arc::make_mut(&mut grpc).port.demote(|target| target.address == link);
-    let egress =
-        [(id, ImportedPort::new(PortEndpoints { vip: vec![setup.proxy.ip()], ..grpc.port.clone() }).into())]
-            .into();
-    let sequence =
-        setup.agent.config.set(Clusterset { imports: egress, ..config([("east", &east), ("west", &west)]) });
+    Arc::make_mut(&mut grpc)
+        .port
+        .demote(|target| target.address == link);
+    let egress = [(
+        id,
+        ImportedPort::new(PortEndpoints {
+            vip: vec![setup.proxy.ip()],
+            ..grpc.port.clone()
+        })
+        .into(),
+    )]
+    .into();
+    let sequence = setup.agent.config.set(Clusterset {
+        imports: egress,
+        ..config([("east", &east), ("west", &west)])
+    });
     within_deadline(setup.agent.status.wait_applied(&setup.envoy.node, sequence)).await;
     assert_eq!(setup.get("grpc", "/").await, (200, "second".to_owned()));
 }
@@ -105,11 +153,15 @@ async fn http2_requests_leave_a_gateway_that_the_agent_demotes() {
 async fn requests_to_a_gateway_use_several_connections() {
     let (east, west) = (Ca::new("east"), Ca::new("west"));
     let gateway_id = infra::gateway_id(&trust_domain("west"));
-    let (gateway, calls) = remote_gateway(&west, &gateway_id, bundles([&east, &west]), "west").await;
+    let (gateway, calls) =
+        remote_gateway(&west, &gateway_id, bundles([&east, &west]), "west").await;
     let id = port("demo/grpc", 80);
     let groups = [vec![gateway_target(gateway, "west", &id)]];
-    let setup =
-        Setup::new(&[&east, &west], [("demo/grpc", egress("127.0.0.1", AppProtocol::Http2, groups))]).await;
+    let setup = Setup::new(
+        &[&east, &west],
+        [("demo/grpc", egress("127.0.0.1", AppProtocol::Http2, groups))],
+    )
+    .await;
     for _ in 0..150 {
         assert_eq!(setup.get("grpc", "/").await.0, 200);
     }
@@ -121,7 +173,9 @@ async fn requests_to_a_gateway_use_several_connections() {
 #[tokio::test]
 async fn clients_behind_different_envoys_use_different_endpoints() {
     let backend = Backend::start("").await;
-    let endpoints = (1..=200).map(|last| SocketAddr::from(([127, 0, 0, last], backend.port))).collect();
+    let endpoints = (1..=200)
+        .map(|last| SocketAddr::from(([127, 0, 0, last], backend.port)))
+        .collect();
     let mut sticky = service(AppProtocol::Http, [endpoints]);
     Arc::make_mut(&mut sticky).port.sticky = true;
     let setup = Setup::local("demo/echo", sticky).await;
@@ -132,7 +186,11 @@ async fn clients_behind_different_envoys_use_different_endpoints() {
         let _envoy = start_envoy(&setup.agent, node, proxy).await;
         let (_, endpoint) = http_get(proxy, host, "/address").await.unwrap();
         for _ in 0..5 {
-            assert_eq!(http_get(proxy, host, "/address").await.unwrap().1, endpoint, "{node}");
+            assert_eq!(
+                http_get(proxy, host, "/address").await.unwrap().1,
+                endpoint,
+                "{node}"
+            );
         }
         used.insert(endpoint);
     }
@@ -142,15 +200,27 @@ async fn clients_behind_different_envoys_use_different_endpoints() {
 #[tokio::test]
 async fn protocol_is_detected_on_undeclared_ports() {
     let backend = Backend::start("").await;
-    let setup = Setup::local("demo/web", service(AppProtocol::Undeclared, [vec![backend.address()]])).await;
-    assert_eq!(setup.get("web", "/version").await, (200, "HTTP/1.1".to_owned()));
+    let setup = Setup::local(
+        "demo/web",
+        service(AppProtocol::Undeclared, [vec![backend.address()]]),
+    )
+    .await;
+    assert_eq!(
+        setup.get("web", "/version").await,
+        (200, "HTTP/1.1".to_owned())
+    );
     let http2 = hyper_client(setup.proxy, "web.demo.svc.clusterset.local", "/version").await;
     assert_eq!(http2, (200, "HTTP/2.0".to_owned()));
     // Clients that connect to the VIP can use any protocol.
     let vip = SocketAddr::new(setup.proxy.ip(), 80);
-    assert_eq!(http_get(vip, "anything", "/version").await.unwrap(), (200, "HTTP/1.1".to_owned()));
+    assert_eq!(
+        http_get(vip, "anything", "/version").await.unwrap(),
+        (200, "HTTP/1.1".to_owned())
+    );
     // A host name may end with a dot.
-    let absolute = http_get(setup.proxy, "web.demo.svc.clusterset.local.:80", "/version").await.unwrap();
+    let absolute = http_get(setup.proxy, "web.demo.svc.clusterset.local.:80", "/version")
+        .await
+        .unwrap();
     assert_eq!(absolute.0, 200);
 }
 
@@ -159,12 +229,18 @@ async fn hyper_client(proxy: SocketAddr, host: &str, path: &str) -> (u16, String
     use hyper_util::rt::{TokioExecutor, TokioIo};
     let stream = TokioIo::new(TcpStream::connect(proxy).await.unwrap());
     let (mut client, connection) =
-        hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await.unwrap();
+        hyper::client::conn::http2::handshake(TokioExecutor::new(), stream)
+            .await
+            .unwrap();
     tokio::spawn(connection);
-    let request = axum::http::Request::get(format!("http://{host}{path}")).body(String::new()).unwrap();
+    let request = axum::http::Request::get(format!("http://{host}{path}"))
+        .body(String::new())
+        .unwrap();
     let response = client.send_request(request).await.unwrap();
     let status = response.status().as_u16();
-    let body = axum::body::to_bytes(axum::body::Body::new(response.into_body()), 1_024).await.unwrap();
+    let body = axum::body::to_bytes(axum::body::Body::new(response.into_body()), 1_024)
+        .await
+        .unwrap();
     (status, String::from_utf8(body.to_vec()).unwrap())
 }
 
@@ -194,14 +270,24 @@ async fn large_upload_is_retried_at_another_target() {
     stream.write_all(&vec![b'x'; SIZE]).await.unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
-    assert!(response.starts_with("HTTP/1.1 200 ") && response.ends_with(&SIZE.to_string()), "{response}");
+    assert!(
+        response.starts_with("HTTP/1.1 200 ") && response.ends_with(&SIZE.to_string()),
+        "{response}"
+    );
 }
 
 #[tokio::test]
 async fn idle_http1_connections_are_closed_before_the_server_closes_them() {
     let backend = Backend::start("").await;
-    let setup = Setup::local("demo/echo", service(AppProtocol::Http, [vec![backend.address()]])).await;
+    let setup = Setup::local(
+        "demo/echo",
+        service(AppProtocol::Http, [vec![backend.address()]]),
+    )
+    .await;
     assert_eq!(setup.get("echo", "/version").await.0, 200);
     assert_eq!(backend.connections(), 1);
-    setup.envoy.wait_stat("cluster.demo/echo_80.upstream_cx_idle_timeout", 1).await;
+    setup
+        .envoy
+        .wait_stat("cluster.demo/echo_80.upstream_cx_idle_timeout", 1)
+        .await;
 }

@@ -19,8 +19,8 @@ use crate::support::backend::Backend;
 use crate::support::envoy::Envoy;
 use crate::support::peers::{get_on, mtls_connect, mtls_get, start_backend};
 use crate::support::{
-    Ca, DEADLINE, LocalApiServer, bundles, config, port, trust_domain, unused_address, within_deadline,
-    workload,
+    Ca, DEADLINE, LocalApiServer, bundles, config, port, trust_domain, unused_address,
+    within_deadline, workload,
 };
 
 fn ok(body: &str) -> (u16, String) {
@@ -42,7 +42,13 @@ fn route(scope: ExportScope) -> ExportedPort {
 
 fn inbound(service: &str, listen: SocketAddr, backend: SocketAddr) -> Inbound {
     let ServicePortId { service, port } = port(&format!("demo/{service}"), 80);
-    Inbound { service: service.name, namespace: service.namespace, port, listen, backend }
+    Inbound {
+        service: service.name,
+        namespace: service.namespace,
+        port,
+        listen,
+        backend,
+    }
 }
 
 #[tokio::test]
@@ -56,10 +62,27 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
     agent.config.set(config.clone());
     let backend = start_backend("shop").await;
     let address = unused_address();
-    let (shop, not_exported) = (SocketAddr::new(address, 15006), SocketAddr::new(address, 15007));
-    let inbound = vec![inbound("shop", shop, backend), inbound("secret", not_exported, backend)];
-    let meta = NodeMeta { outbound: Some(SocketAddr::new(address, 15001)), inbound, ..workload() };
-    let envoy = Envoy::start(&agent, "server", XdsProtocol::Delta, meta, &["cds", "lds", "rds", "sds"]).await;
+    let (shop, not_exported) = (
+        SocketAddr::new(address, 15006),
+        SocketAddr::new(address, 15007),
+    );
+    let inbound = vec![
+        inbound("shop", shop, backend),
+        inbound("secret", not_exported, backend),
+    ];
+    let meta = NodeMeta {
+        outbound: Some(SocketAddr::new(address, 15001)),
+        inbound,
+        ..workload()
+    };
+    let envoy = Envoy::start(
+        &agent,
+        "server",
+        XdsProtocol::Delta,
+        meta,
+        &["cds", "lds", "rds", "sds"],
+    )
+    .await;
     envoy.wait_ready(3).await;
 
     let sni = port("demo/shop", 80).sni();
@@ -70,33 +93,49 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
     let from_south = Some((&south, "spiffe://south.lab/ns/demo/sa/client"));
     let from_other_ca = Some((&other_west, "spiffe://west.lab/ns/demo/sa/client"));
     assert_eq!(call(shop, from_west).await.unwrap(), ok("shop"));
-    assert_eq!(call(shop, from_east).await.unwrap(), ok("shop"), "the exporting cluster itself");
+    assert_eq!(
+        call(shop, from_east).await.unwrap(),
+        ok("shop"),
+        "the exporting cluster itself"
+    );
     assert!(call(shop, from_south).await.is_err(), "outside the scope");
     assert!(call(shop, None).await.is_err(), "no certificate");
     assert!(call(shop, from_other_ca).await.is_err(), "unknown CA");
     assert!(call(not_exported, from_west).await.is_err(), "not exported");
 
-    config.exports.insert(port("demo/shop", 80), route(ExportScope::All));
+    config
+        .exports
+        .insert(port("demo/shop", 80), route(ExportScope::All));
     agent.config.set(config.clone());
     let response = eventually(DEADLINE, async || call(shop, from_south).await.ok()).await;
     assert_eq!(response.unwrap(), ok("shop"));
 
     // A single certificate is revoked.
     let [revoked, other] = [(); 2].map(|()| west.identity("spiffe://west.lab/ns/demo/sa/client"));
-    let serial = revoked.verify(&trusted.load(), UnixTime::now()).unwrap().serial;
-    Arc::make_mut(&mut config.trust).bundles.get_mut(&trust_domain("west")).unwrap().revoked =
-        [Revoked::Certificate(serial)].into();
+    let serial = revoked
+        .verify(&trusted.load(), UnixTime::now())
+        .unwrap()
+        .serial;
+    Arc::make_mut(&mut config.trust)
+        .bundles
+        .get_mut(&trust_domain("west"))
+        .unwrap()
+        .revoked = [Revoked::Certificate(serial)].into();
     agent.config.set(config);
     let call = async |identity: &Identity| {
         let stream = mtls_connect(shop, &sni, Some(identity.clone()), trusted.clone()).await?;
         get_on(stream, "anything", "/").await
     };
-    eventually(DEADLINE, async || call(&revoked).await.is_err()).await.unwrap();
+    eventually(DEADLINE, async || call(&revoked).await.is_err())
+        .await
+        .unwrap();
     assert_eq!(call(&other).await.unwrap(), ok("shop"));
 
     // Istio's proxies expect a peer that selects `istio-peer-exchange` to send metadata first. Session tickets would let
     // a client with an expired certificate connect again.
-    let stream = mtls_connect(shop, &sni, Some(other), trusted.clone()).await.unwrap();
+    let stream = mtls_connect(shop, &sni, Some(other), trusted.clone())
+        .await
+        .unwrap();
     assert_eq!(stream.get_ref().1.alpn_protocol(), Some("istio".as_bytes()));
     assert_eq!(stream.get_ref().1.tls13_tickets_received(), 0);
     envoy.assert_no_rejections().await;
@@ -110,34 +149,61 @@ async fn workload_can_have_thousands_of_connections() {
     let mut config = config([("east", &east)]);
     config.exports = BTreeMap::from([(port("demo/shop", 80), route(ExportScope::All))]);
     agent.config.set(config);
-    let (listen, backend) = (SocketAddr::new(unused_address(), 15006), Backend::start("shop").await);
-    let meta = NodeMeta { inbound: vec![inbound("shop", listen, backend.address())], ..workload() };
-    let envoy = Envoy::start(&agent, "server", XdsProtocol::Delta, meta, &["cds", "lds", "sds"]).await;
+    let (listen, backend) = (
+        SocketAddr::new(unused_address(), 15006),
+        Backend::start("shop").await,
+    );
+    let meta = NodeMeta {
+        inbound: vec![inbound("shop", listen, backend.address())],
+        ..workload()
+    };
+    let envoy = Envoy::start(
+        &agent,
+        "server",
+        XdsProtocol::Delta,
+        meta,
+        &["cds", "lds", "sds"],
+    )
+    .await;
     envoy.wait_ready(1).await;
-    let (identity, trusted) = (east.identity("spiffe://east.lab/ns/demo/sa/client"), bundles([&east]));
+    let (identity, trusted) = (
+        east.identity("spiffe://east.lab/ns/demo/sa/client"),
+        bundles([&east]),
+    );
     let mut open = Vec::new();
     for _ in 0..COUNT {
         let sni = port("demo/shop", 80).sni();
-        let mut stream = mtls_connect(listen, &sni, Some(identity.clone()), trusted.clone()).await.unwrap();
+        let mut stream = mtls_connect(listen, &sni, Some(identity.clone()), trusted.clone())
+            .await
+            .unwrap();
         // Envoy connects to the workload when it receives data.
         stream.write_all(b"GET / HTTP/1.1\r\n").await.unwrap();
         open.push(stream);
     }
-    eventually(DEADLINE, async || backend.connections() == COUNT).await.unwrap();
+    eventually(DEADLINE, async || backend.connections() == COUNT)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn revoked_client_receives_no_greeting_without_runtime_values() {
     let east = Ca::new("east");
     let agent = LocalApiServer::start(&east).await;
-    let ids = ["client", "revoked"].map(|account| format!("spiffe://east.lab/ns/demo/sa/{account}"));
+    let ids =
+        ["client", "revoked"].map(|account| format!("spiffe://east.lab/ns/demo/sa/{account}"));
     let mut config = config([("east", &east)]);
     config.exports = BTreeMap::from([(port("demo/shop", 80), route(ExportScope::All))]);
-    Arc::make_mut(&mut config.trust).bundles.get_mut(&trust_domain("east")).unwrap().revoked =
-        [Revoked::Identity(ids[1].parse().unwrap())].into();
+    Arc::make_mut(&mut config.trust)
+        .bundles
+        .get_mut(&trust_domain("east"))
+        .unwrap()
+        .revoked = [Revoked::Identity(ids[1].parse().unwrap())].into();
     agent.config.set(config);
     let listen = SocketAddr::new(unused_address(), 15006);
-    let meta = NodeMeta { inbound: vec![inbound("shop", listen, greeting_server().await)], ..workload() };
+    let meta = NodeMeta {
+        inbound: vec![inbound("shop", listen, greeting_server().await)],
+        ..workload()
+    };
     let envoy = Envoy::start_without(
         &["layered_runtime"],
         &agent,
@@ -149,8 +215,13 @@ async fn revoked_client_receives_no_greeting_without_runtime_values() {
     .await;
     envoy.wait_ready(1).await;
     for (id, is_greeted) in ids.iter().zip([true, false]) {
-        let mut stream =
-            mtls_connect(listen, "shop", Some(east.identity(id)), bundles([&east])).await.unwrap();
-        assert_eq!(within_deadline(stream.read_u8()).await.is_ok(), is_greeted, "{id}");
+        let mut stream = mtls_connect(listen, "shop", Some(east.identity(id)), bundles([&east]))
+            .await
+            .unwrap();
+        assert_eq!(
+            within_deadline(stream.read_u8()).await.is_ok(),
+            is_greeted,
+            "{id}"
+        );
     }
 }

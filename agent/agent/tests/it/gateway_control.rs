@@ -27,9 +27,17 @@ async fn gateway_gets_certificate_for_its_key() {
     let agent = LocalApiServer::start(&east).await;
     let key = PrivateKey::generate().unwrap();
     let csr = key.csr().unwrap().0;
-    let chain = client(&agent).issue(IssueRequest { csr }).await.unwrap().into_inner().chain;
+    let chain = client(&agent)
+        .issue(IssueRequest { csr })
+        .await
+        .unwrap()
+        .into_inner()
+        .chain;
     let identity = Identity::new(chain.into_iter().map(Into::into).collect(), &key).unwrap();
-    assert_eq!(identity.id().to_string(), "spiffe://east.lab/isthmus/gateway");
+    assert_eq!(
+        identity.id().to_string(),
+        "spiffe://east.lab/isthmus/gateway"
+    );
     assert!(identity.not_after() > SystemTime::now());
 }
 
@@ -42,7 +50,10 @@ async fn invalid_certificate_requests_are_rejected() {
     let last = forged.len() - 1;
     forged[last] ^= 1;
     for csr in [Vec::new(), vec![0x30; 100], vec![0; 20_000], forged] {
-        let status = client(&agent).issue(IssueRequest { csr }).await.unwrap_err();
+        let status = client(&agent)
+            .issue(IssueRequest { csr })
+            .await
+            .unwrap_err();
         assert_eq!(status.code(), Code::InvalidArgument, "{status}");
         assert!(status.message().starts_with("csr: "), "{status}");
     }
@@ -57,17 +68,30 @@ async fn patches_lead_to_the_same_configuration_and_version() {
     let mut expected = config([("east", &east), ("west", &west)]);
     agent.config.set(expected.clone());
     let watch = async |gateway: &str, accepts_patches| {
-        let request = WatchRequest { gateway: gateway.to_owned(), accepts_patches, ..Default::default() };
+        let request = WatchRequest {
+            gateway: gateway.to_owned(),
+            accepts_patches,
+            ..Default::default()
+        };
         let mut stream = client(&agent).watch(request).await.unwrap().into_inner();
         (stream.message().await.unwrap().unwrap(), stream)
     };
     let ((_, mut old), (first, mut new)) = (watch("old", false).await, watch("new", true).await);
-    let (mut version, mut patched) = (first.version.clone(), GatewayConfig::try_from(first).unwrap());
+    let (mut version, mut patched) = (
+        first.version.clone(),
+        GatewayConfig::try_from(first).unwrap(),
+    );
 
     let set = |config: &mut Clusterset, service: &str, gateway: &str| {
         let port = port(service, 80);
-        let groups = [vec![gateway_target(gateway.parse().unwrap(), "west", &port)]];
-        config.imports.insert(port, egress("240.240.0.1", AppProtocol::Http, groups));
+        let groups = [vec![gateway_target(
+            gateway.parse().unwrap(),
+            "west",
+            &port,
+        )]];
+        config
+            .imports
+            .insert(port, egress("240.240.0.1", AppProtocol::Http, groups));
     };
     // Each change, and whether it is sent as a patch.
     let changes: [(Change<'_>, bool); 6] = [
@@ -75,7 +99,10 @@ async fn patches_lead_to_the_same_configuration_and_version() {
         (&|config| set(config, "demo/a", "192.0.2.1:15443"), true),
         (&|config| set(config, "demo/b", "192.0.2.2:15443"), true),
         (&|config| drop(config.imports.pop_first()), false),
-        (&|config| drop(Arc::make_mut(&mut config.trust).bundles.pop_last()), false),
+        (
+            &|config| drop(Arc::make_mut(&mut config.trust).bundles.pop_last()),
+            false,
+        ),
         (&|config| set(config, "demo/b", "192.0.2.1:15443"), true),
     ];
     for (change, is_patch) in changes {
@@ -83,11 +110,17 @@ async fn patches_lead_to_the_same_configuration_and_version() {
         agent.config.set(expected.clone());
         let whole = within_deadline(old.message()).await.unwrap().unwrap();
         let message = within_deadline(new.message()).await.unwrap().unwrap();
-        assert_eq!((&message.version, whole.base_version.as_str()), (&whole.version, ""));
+        assert_eq!(
+            (&message.version, whole.base_version.as_str()),
+            (&whole.version, "")
+        );
         let base_version = std::mem::replace(&mut version, whole.version);
         assert_ne!(version, base_version);
         patched = if is_patch {
-            assert_eq!((&message.base_version, message.egress.len()), (&base_version, 1));
+            assert_eq!(
+                (&message.base_version, message.egress.len()),
+                (&base_version, 1)
+            );
             patch::apply(&patched, message).unwrap()
         } else {
             message.try_into().unwrap()
@@ -105,14 +138,19 @@ async fn watch_sends_configuration_and_changes() {
         let mut client = client.clone();
         async move {
             client
-                .watch(WatchRequest { gateway: "gw-0".to_owned(), ..Default::default() })
+                .watch(WatchRequest {
+                    gateway: "gw-0".to_owned(),
+                    ..Default::default()
+                })
                 .await
                 .unwrap()
                 .into_inner()
         }
     });
-    let connected =
-        agent.gateways.wait_for(|all| all.get("gw-0").is_some_and(|gateway| gateway.open_watches == 1));
+    let connected = agent.gateways.wait_for(|all| {
+        all.get("gw-0")
+            .is_some_and(|gateway| gateway.open_watches == 1)
+    });
     within_deadline(connected).await;
 
     let mut expected = config([("east", &east), ("west", &west)]);
@@ -121,19 +159,34 @@ async fn watch_sends_configuration_and_changes() {
     let first = stream.message().await.unwrap().unwrap();
     assert!(!first.version.is_empty());
     let version = first.version.clone();
-    assert_eq!(GatewayConfig::try_from(first).unwrap(), GatewayEncoder::default().encode(&expected));
+    assert_eq!(
+        GatewayConfig::try_from(first).unwrap(),
+        GatewayEncoder::default().encode(&expected)
+    );
 
     let echo = port("demo/echo", 80);
-    let groups = [vec![gateway_target("192.0.2.1:15443".parse().unwrap(), "west", &echo)]];
-    expected.imports.insert(echo, egress("240.240.0.1", AppProtocol::Http, groups));
+    let groups = [vec![gateway_target(
+        "192.0.2.1:15443".parse().unwrap(),
+        "west",
+        &echo,
+    )]];
+    expected
+        .imports
+        .insert(echo, egress("240.240.0.1", AppProtocol::Http, groups));
     agent.config.set(expected.clone());
     let second = within_deadline(stream.message()).await.unwrap().unwrap();
     assert_ne!(second.version, version);
     let version = second.version.clone();
-    assert_eq!(GatewayConfig::try_from(second).unwrap(), GatewayEncoder::default().encode(&expected));
+    assert_eq!(
+        GatewayConfig::try_from(second).unwrap(),
+        GatewayEncoder::default().encode(&expected)
+    );
     // Other gateways get the same version of the same configuration.
     let mut other = client
-        .watch(WatchRequest { gateway: "gw-1".to_owned(), ..Default::default() })
+        .watch(WatchRequest {
+            gateway: "gw-1".to_owned(),
+            ..Default::default()
+        })
         .await
         .unwrap()
         .into_inner();
@@ -142,12 +195,21 @@ async fn watch_sends_configuration_and_changes() {
     let report = ReportRequest {
         gateway: "gw-0".to_owned(),
         version: version.clone(),
-        problems: vec!["cannot listen on 240.240.0.1:80".to_owned(), "x".repeat(10_000)],
+        problems: vec![
+            "cannot listen on 240.240.0.1:80".to_owned(),
+            "x".repeat(10_000),
+        ],
         authority: vec![7; 32],
-        drained_connections: vec![agent_api::gateway::DrainedConnections { scope: "*".to_owned(), open: 3 }],
+        drained_connections: vec![agent_api::gateway::DrainedConnections {
+            scope: "*".to_owned(),
+            open: 3,
+        }],
     };
     client.report(report).await.unwrap();
-    let problems = vec!["cannot listen on 240.240.0.1:80".to_owned(), "x".repeat(512)];
+    let problems = vec![
+        "cannot listen on 240.240.0.1:80".to_owned(),
+        "x".repeat(512),
+    ];
     let ca = Some(CaId([7; 32]));
     let (version, applied_sequence) = (Some(version), 2);
     let status = GatewayStatus {
@@ -174,23 +236,43 @@ async fn number_and_length_of_gateway_names_are_limited() {
     let agent = LocalApiServer::start(&east).await;
     let mut client = client(&agent);
     for gateway in [String::new(), "x".repeat(300)] {
-        let report = ReportRequest { gateway: gateway.clone(), ..ReportRequest::default() };
-        assert_eq!(client.report(report).await.unwrap_err().code(), Code::InvalidArgument);
+        let report = ReportRequest {
+            gateway: gateway.clone(),
+            ..ReportRequest::default()
+        };
         assert_eq!(
-            client.watch(WatchRequest { gateway, ..Default::default() }).await.unwrap_err().code(),
+            client.report(report).await.unwrap_err().code(),
+            Code::InvalidArgument
+        );
+        assert_eq!(
+            client
+                .watch(WatchRequest {
+                    gateway,
+                    ..Default::default()
+                })
+                .await
+                .unwrap_err()
+                .code(),
             Code::InvalidArgument
         );
     }
     // Above the limit, a new gateway replaces the oldest one without a watch.
     for n in 0..65 {
         client
-            .report(ReportRequest { gateway: format!("gw-{n}"), ..ReportRequest::default() })
+            .report(ReportRequest {
+                gateway: format!("gw-{n}"),
+                ..ReportRequest::default()
+            })
             .await
             .unwrap();
     }
     let gateways = agent.gateways.all();
     assert_eq!(
-        (gateways.len(), gateways.contains_key("gw-0"), gateways.contains_key("gw-1")),
+        (
+            gateways.len(),
+            gateways.contains_key("gw-0"),
+            gateways.contains_key("gw-1")
+        ),
         (64, false, true)
     );
     // Gateways with a watch are not replaced.
@@ -198,8 +280,22 @@ async fn number_and_length_of_gateway_names_are_limited() {
     let mut watches = Vec::new();
     for n in 0..64 {
         let gateway = format!("watcher-{n}");
-        watches.push(client.watch(WatchRequest { gateway, ..Default::default() }).await.unwrap());
+        watches.push(
+            client
+                .watch(WatchRequest {
+                    gateway,
+                    ..Default::default()
+                })
+                .await
+                .unwrap(),
+        );
     }
-    let report = ReportRequest { gateway: "one-more".to_owned(), ..ReportRequest::default() };
-    assert_eq!(client.report(report).await.unwrap_err().code(), Code::ResourceExhausted);
+    let report = ReportRequest {
+        gateway: "one-more".to_owned(),
+        ..ReportRequest::default()
+    };
+    assert_eq!(
+        client.report(report).await.unwrap_err().code(),
+        Code::ResourceExhausted
+    );
 }

@@ -23,12 +23,18 @@ fn client(agent: &TlsServer, trusted: &Ca) -> GatewayControlClient<Channel> {
 
 fn with<T>(authorization: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
-    request.metadata_mut().insert("authorization", authorization.parse().unwrap());
+    request
+        .metadata_mut()
+        .insert("authorization", authorization.parse().unwrap());
     request
 }
 
 fn watch() -> WatchRequest {
-    WatchRequest { gateway: "isthmus-gateway-0".to_owned(), selects_endpoints: true, ..Default::default() }
+    WatchRequest {
+        gateway: "isthmus-gateway-0".to_owned(),
+        selects_endpoints: true,
+        ..Default::default()
+    }
 }
 
 async fn rejection(call: impl Future<Output = Result<(), Status>>) -> Status {
@@ -41,14 +47,25 @@ async fn gateway_with_a_valid_token_can_use_all_methods() {
     let agent = start(&east, ANY).await;
     let mut client = client(&agent, &east);
     agent.api.config.set(config([("east", &east)]));
-    let mut stream = client.watch(with("Bearer gateway", watch())).await.unwrap().into_inner();
+    let mut stream = client
+        .watch(with("Bearer gateway", watch()))
+        .await
+        .unwrap()
+        .into_inner();
     let first = within_deadline(stream.message()).await.unwrap().unwrap();
 
     let key = PrivateKey::generate().unwrap();
     let csr = key.csr().unwrap().0;
-    let issued = client.issue(with("Bearer gateway", IssueRequest { csr })).await.unwrap().into_inner();
+    let issued = client
+        .issue(with("Bearer gateway", IssueRequest { csr }))
+        .await
+        .unwrap()
+        .into_inner();
     let identity = Identity::new(issued.chain.into_iter().map(Into::into).collect(), &key).unwrap();
-    assert_eq!(identity.id().to_string(), "spiffe://east.lab/isthmus/gateway");
+    assert_eq!(
+        identity.id().to_string(),
+        "spiffe://east.lab/isthmus/gateway"
+    );
 
     let report = ReportRequest {
         gateway: "isthmus-gateway-0".to_owned(),
@@ -56,7 +73,10 @@ async fn gateway_with_a_valid_token_can_use_all_methods() {
         ..ReportRequest::default()
     };
     client.report(with("bearer gateway", report)).await.unwrap();
-    assert_eq!(agent.api.gateways.all()["isthmus-gateway-0"].open_watches, 1);
+    assert_eq!(
+        agent.api.gateways.all()["isthmus-gateway-0"].open_watches,
+        1
+    );
 
     agent.api.stop.cancel();
     assert!(within_deadline(stream.message()).await.unwrap().is_none());
@@ -80,12 +100,29 @@ async fn calls_without_a_valid_gateway_token_are_rejected() {
     ];
     for (authorization, code) in cases {
         // The token is checked for every method, and before the size of the request.
-        let csr = IssueRequest { csr: vec![0; 4 * 1024 * 1024] };
+        let csr = IssueRequest {
+            csr: vec![0; 4 * 1024 * 1024],
+        };
         let rejections = [
-            rejection(client.clone().watch(with(authorization, watch())).map(|r| r.map(drop))).await,
-            rejection(client.clone().issue(with(authorization, csr)).map(|r| r.map(drop))).await,
             rejection(
-                client.clone().report(with(authorization, ReportRequest::default())).map(|r| r.map(drop)),
+                client
+                    .clone()
+                    .watch(with(authorization, watch()))
+                    .map(|r| r.map(drop)),
+            )
+            .await,
+            rejection(
+                client
+                    .clone()
+                    .issue(with(authorization, csr))
+                    .map(|r| r.map(drop)),
+            )
+            .await,
+            rejection(
+                client
+                    .clone()
+                    .report(with(authorization, ReportRequest::default()))
+                    .map(|r| r.map(drop)),
             )
             .await,
         ];
@@ -114,7 +151,9 @@ async fn large_requests_are_rejected() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
     let mut client = client(&agent, &east);
-    let csr = IssueRequest { csr: vec![0; 2 * 1024 * 1024] };
+    let csr = IssueRequest {
+        csr: vec![0; 2 * 1024 * 1024],
+    };
     let status = client.issue(with("Bearer gateway", csr)).await.unwrap_err();
     assert_eq!(status.code(), Code::OutOfRange, "{status}");
 }
@@ -124,7 +163,10 @@ async fn gateway_rejects_agent_with_a_certificate_of_another_ca() {
     let (east, other) = (Ca::new("east"), Ca::new("east"));
     let agent = start(&other, ANY).await;
     let mut client = client(&agent, &east);
-    let status = client.watch(with("Bearer gateway", watch())).await.unwrap_err();
+    let status = client
+        .watch(with("Bearer gateway", watch()))
+        .await
+        .unwrap_err();
     assert_eq!(status.code(), Code::Unavailable, "{status}");
 }
 
@@ -134,11 +176,18 @@ async fn revoked_token_is_rejected_and_reviewed_again_after_agent_restart() {
     let agent = start(&east, ANY).await;
     let mut client = client(&agent, &east);
     agent.api.config.set(config([("east", &east)]));
-    let mut stream = client.watch(with("Bearer gateway", watch())).await.unwrap().into_inner();
+    let mut stream = client
+        .watch(with("Bearer gateway", watch()))
+        .await
+        .unwrap()
+        .into_inner();
     within_deadline(stream.message()).await.unwrap().unwrap();
     agent.reviewer.0.lock().unwrap().clear();
     let report = with("Bearer gateway", ReportRequest::default());
-    assert_eq!(client.report(report).await.unwrap_err().code(), Code::Unauthenticated);
+    assert_eq!(
+        client.report(report).await.unwrap_err().code(),
+        Code::Unauthenticated
+    );
     drop(stream);
 
     // After a restart of the agent at the same address, the channel reconnects.
@@ -147,8 +196,13 @@ async fn revoked_token_is_rejected_and_reviewed_again_after_agent_restart() {
     within_deadline(agent.api.task).await.unwrap();
     let restarted = start(&east, address).await;
     restarted.api.config.set(config([("east", &east)]));
-    let watching =
-        eventually(DEADLINE, async || client.clone().watch(with("Bearer gateway", watch())).await.is_ok());
+    let watching = eventually(DEADLINE, async || {
+        client
+            .clone()
+            .watch(with("Bearer gateway", watch()))
+            .await
+            .is_ok()
+    });
     watching.await.unwrap();
 }
 
@@ -157,16 +211,29 @@ async fn agent_closes_only_connections_without_a_token() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
     agent.api.config.set(config([("east", &east)]));
-    let mut stream = client(&agent, &east).watch(with("Bearer gateway", watch())).await.unwrap().into_inner();
+    let mut stream = client(&agent, &east)
+        .watch(with("Bearer gateway", watch()))
+        .await
+        .unwrap()
+        .into_inner();
     within_deadline(stream.message()).await.unwrap().unwrap();
 
     let tcp = TcpStream::connect(agent.address).await.unwrap();
     let connector = TlsConnector::from(TlsServer::client_tls(&east));
-    let mut silent = connector.connect("agent.test".try_into().unwrap(), tcp).await.unwrap();
+    let mut silent = connector
+        .connect("agent.test".try_into().unwrap(), tcp)
+        .await
+        .unwrap();
     let mut received = Vec::new();
-    let closed = tokio::time::timeout(AUTHENTICATION_TIMEOUT + DEADLINE, silent.read_to_end(&mut received));
+    let closed = tokio::time::timeout(
+        AUTHENTICATION_TIMEOUT + DEADLINE,
+        silent.read_to_end(&mut received),
+    );
     assert!(closed.await.is_ok(), "the connection is still open");
 
-    agent.api.config.set(config([("east", &east), ("west", &Ca::new("west"))]));
+    agent
+        .api
+        .config
+        .set(config([("east", &east), ("west", &Ca::new("west"))]));
     within_deadline(stream.message()).await.unwrap().unwrap();
 }

@@ -28,15 +28,23 @@ use crate::support::resources::parse;
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
 
 /// The resources of each file, by a name such as `sidecar/canary`.
-static CASES: LazyLock<BTreeMap<String, Vec<Value>>> = LazyLock::new(|| read_cases(Path::new(DIRECTORY)));
+static CASES: LazyLock<BTreeMap<String, Vec<Value>>> =
+    LazyLock::new(|| read_cases(Path::new(DIRECTORY)));
 
 fn read_cases(directory: &Path) -> BTreeMap<String, Vec<Value>> {
     let mut cases = BTreeMap::new();
-    for path in fs::read_dir(directory).unwrap().map(|file| file.unwrap().path()) {
+    for path in fs::read_dir(directory)
+        .unwrap()
+        .map(|file| file.unwrap().path())
+    {
         if path.is_dir() {
             cases.extend(read_cases(&path));
-        } else if let Some(name) =
-            path.strip_prefix(DIRECTORY).unwrap().to_str().unwrap().strip_suffix(".yaml")
+        } else if let Some(name) = path
+            .strip_prefix(DIRECTORY)
+            .unwrap()
+            .to_str()
+            .unwrap()
+            .strip_suffix(".yaml")
         {
             cases.insert(name.to_owned(), parse(&fs::read_to_string(&path).unwrap()));
         }
@@ -48,12 +56,18 @@ fn read_cases(directory: &Path) -> BTreeMap<String, Vec<Value>> {
 fn base_of(case: &str) -> Option<String> {
     let (directory, _) = case.split_once('/')?;
     let base = format!("{directory}/base");
-    Some(if base != case && CASES.contains_key(&base) { base } else { "base".to_owned() })
+    Some(if base != case && CASES.contains_key(&base) {
+        base
+    } else {
+        "base".to_owned()
+    })
 }
 
 /// The resources of a case and of its bases.
 fn resources(case: &str) -> Vec<Value> {
-    let inherited = base_of(case).map(|base| resources(&base)).unwrap_or_default();
+    let inherited = base_of(case)
+        .map(|base| resources(&base))
+        .unwrap_or_default();
     [inherited, CASES[case].clone()].concat()
 }
 

@@ -19,14 +19,18 @@ use crate::support::ingress::{Gateway, hosts, to};
 async fn host_of_a_request_selects_its_rules() {
     let (mut gateway, port) = Gateway::start_http().await;
     gateway.add_service("stopped", &[]).await;
-    let redirect = |filter| json!([{"filters": [{"type": "RequestRedirect", "requestRedirect": filter}]}]);
+    let redirect =
+        |filter| json!([{"filters": [{"type": "RequestRedirect", "requestRedirect": filter}]}]);
     let rules = hosts(&[
         ("www.example.com", to(&[("web", 1)])),
         ("*.example.com", to(&[("other", 1)])),
         ("missing.example.com", to(&[("missing", 1)])),
         ("stopped.example.com", to(&[("stopped", 1)])),
         ("secure.example.com", redirect(json!({"scheme": "https"}))),
-        ("old.example.com", redirect(json!({"hostname": "new.example.com"}))),
+        (
+            "old.example.com",
+            redirect(json!({"hostname": "new.example.com"})),
+        ),
     ]);
     gateway.apply_http(port, rules).await;
     for (host, expected) in [
@@ -37,13 +41,26 @@ async fn host_of_a_request_selects_its_rules() {
         ("missing.example.com", "500"),
         ("stopped.example.com", "503"),
     ] {
-        assert_eq!(gateway.get(port, host, "/", &[]).await.pod(), expected, "{host}");
+        assert_eq!(
+            gateway.get(port, host, "/", &[]).await.pod(),
+            expected,
+            "{host}"
+        );
     }
     for (host, location) in [
-        ("secure.example.com", "https://secure.example.com:443/a".to_owned()),
-        ("old.example.com", format!("http://new.example.com:{port}/a")),
+        (
+            "secure.example.com",
+            "https://secure.example.com:443/a".to_owned(),
+        ),
+        (
+            "old.example.com",
+            format!("http://new.example.com:{port}/a"),
+        ),
     ] {
-        assert_eq!(gateway.get(port, host, "/a", &[]).await.headers["location"], location);
+        assert_eq!(
+            gateway.get(port, host, "/a", &[]).await.headers["location"],
+            location
+        );
     }
     gateway.envoy.assert_no_rejections().await;
 }
@@ -53,21 +70,37 @@ async fn host_of_a_request_selects_its_rules() {
 async fn changed_weights_cost_no_request_and_no_listener() {
     let (mut gateway, port) = Gateway::start_http().await;
     let split = |first| hosts(&[("*", to(&[("web", first), ("other", 100 - first)]))]);
-    gateway.apply_http(port, hosts(&[("*", to(&[("web", 1)]))])).await;
-    let listeners = gateway.envoy.stats("^listener_manager.lds.update_success$").await;
+    gateway
+        .apply_http(port, hosts(&[("*", to(&[("web", 1)]))]))
+        .await;
+    let listeners = gateway
+        .envoy
+        .stats("^listener_manager.lds.update_success$")
+        .await;
     let (address, stop) = (gateway.at(port), CancellationToken::new());
-    let clients: Vec<_> = (0..8).map(|_| tokio::spawn(call_until(address, stop.clone()))).collect();
+    let clients: Vec<_> = (0..8)
+        .map(|_| tokio::spawn(call_until(address, stop.clone())))
+        .collect();
     for first in [90, 70, 50, 20, 0] {
         gateway.apply_http(port, split(first)).await;
         count(address, 200).await;
     }
-    assert_eq!(count(address, 20).await, BTreeMap::from([("other".to_owned(), 20)]));
+    assert_eq!(
+        count(address, 20).await,
+        BTreeMap::from([("other".to_owned(), 20)])
+    );
     stop.cancel();
     for client in clients {
         let statuses = client.await.unwrap();
         assert!(statuses.keys().eq([&200]), "{statuses:?}");
     }
-    assert_eq!(gateway.envoy.stats("^listener_manager.lds.update_success$").await, listeners);
+    assert_eq!(
+        gateway
+            .envoy
+            .stats("^listener_manager.lds.update_success$")
+            .await,
+        listeners
+    );
     gateway.apply_http(port, split(75)).await;
     assert_share(0.75, async || count(address, SAMPLE).await["web"]).await;
 }
@@ -77,9 +110,15 @@ async fn count(address: SocketAddr, total: usize) -> BTreeMap<String, usize> {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let mut counts = BTreeMap::new();
     for _ in 0..total {
-        let response = client.get(format!("http://{address}/")).send().await.unwrap();
+        let response = client
+            .get(format!("http://{address}/"))
+            .send()
+            .await
+            .unwrap();
         let request: serde_json::Value = response.json().await.unwrap();
-        *counts.entry(request["pod"].as_str().unwrap().to_owned()).or_default() += 1;
+        *counts
+            .entry(request["pod"].as_str().unwrap().to_owned())
+            .or_default() += 1;
     }
     counts
 }

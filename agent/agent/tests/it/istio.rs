@@ -34,14 +34,21 @@ fn yaml(text: &str, values: &[&dyn Display]) -> Vec<Value> {
     let text = values
         .iter()
         .zip(0..)
-        .fold(text.to_owned(), |text, (value, index)| text.replace(&format!("${index}"), &value.to_string()));
+        .fold(text.to_owned(), |text, (value, index)| {
+            text.replace(&format!("${index}"), &value.to_string())
+        });
     let resource = |(title, spec): (&String, &Value)| {
         let (kind, name) = title.split_once(' ').unwrap();
         let (namespace, name) = name.split_once('/').unwrap_or(("demo", name));
         let version = spec.get("servers").map(|_| "networking.istio.io/v1");
         json!({"apiVersion": version, "kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec})
     };
-    parse(&text)[0].as_object().unwrap().iter().map(resource).collect()
+    parse(&text)[0]
+        .as_object()
+        .unwrap()
+        .iter()
+        .map(resource)
+        .collect()
 }
 
 /// The settings of the chart with `semantics: istio`.
@@ -58,7 +65,9 @@ async fn sidecar() -> Sidecar {
     let mut sidecar = Sidecar::start().await;
     sidecar.translator = Translator::new(istio());
     sidecar.add_service("idle", &[("idle", "v1")]).await;
-    sidecar.add_service("web", &[("v1", "v1"), ("v2", "v2"), ("v3", "v3")]).await;
+    sidecar
+        .add_service("web", &[("v1", "v1"), ("v2", "v2"), ("v3", "v3")])
+        .await;
     sidecar.addresses.insert("outside".to_owned(), OUTSIDE);
     sidecar
 }
@@ -66,8 +75,14 @@ async fn sidecar() -> Sidecar {
 /// Applies resources, and waits until the clusters that they change are in use.
 async fn apply(sidecar: &mut Sidecar, resources: &[Value]) {
     sidecar.publish(resources).await;
-    sidecar.envoy.wait_stat("cluster_manager.warming_clusters", 0).await;
-    sidecar.envoy.wait_stat("listener_manager.total_listeners_warming", 0).await;
+    sidecar
+        .envoy
+        .wait_stat("cluster_manager.warming_clusters", 0)
+        .await;
+    sidecar
+        .envoy
+        .wait_stat("listener_manager.total_listeners_warming", 0)
+        .await;
     exchange(sidecar.address("idle"), "", "/", "").await;
 }
 

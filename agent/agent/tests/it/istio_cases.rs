@@ -70,21 +70,31 @@ fn read(path: &str) -> String {
 }
 
 fn document(name: &str) -> Node {
-    yaml::documents(read(&format!("{CASES}/{}", file_name(name))).as_bytes()).expect(name).remove(0)
+    yaml::documents(read(&format!("{CASES}/{}", file_name(name))).as_bytes())
+        .expect(name)
+        .remove(0)
 }
 
 fn run_file(name: &str) {
     in_network_namespace(async {
-        let (cases, selected) = (document(name), std::env::var("ISTHMUS_CASE").unwrap_or_default());
+        let (cases, selected) = (
+            document(name),
+            std::env::var("ISTHMUS_CASE").unwrap_or_default(),
+        );
         let mut cluster = Cluster::start(Topology::parse(&document("topology"))).await;
         let mut failed = 0;
         for node in cases.items().unwrap() {
             let title = node.get("name").and_then(Node::text).unwrap();
             if title.contains(&selected) {
-                let failures =
-                    run_case(&mut cluster, node).await.unwrap_or_else(|error| vec![format!("{error:#}")]);
+                let failures = run_case(&mut cluster, node)
+                    .await
+                    .unwrap_or_else(|error| vec![format!("{error:#}")]);
                 if !failures.is_empty() {
-                    eprintln!("FAILED {}: {title}\n    {}", file_name(name), failures.join("\n    "));
+                    eprintln!(
+                        "FAILED {}: {title}\n    {}",
+                        file_name(name),
+                        failures.join("\n    ")
+                    );
                     failed += 1;
                 }
             }
@@ -122,10 +132,21 @@ fn check_verdict(case: &Case, resources: &[Value], settings: MeshSettings) -> Re
     let comparisons = compare(&objects, settings).into_iter().flatten();
     let reports: Vec<String> = comparisons
         .filter(|it| it.result != Verdict::Same)
-        .map(|it| format!("{} {}: {}: {}", it.kind, it.name, it.result, it.details.join("; ")))
+        .map(|it| {
+            format!(
+                "{} {}: {}: {}",
+                it.kind,
+                it.name,
+                it.result,
+                it.details.join("; ")
+            )
+        })
         .collect();
     if let Some(part) = &case.reported {
-        ensure!(reports.iter().any(|report| report.contains(part)), "no {part:?} in {reports:?}");
+        ensure!(
+            reports.iter().any(|report| report.contains(part)),
+            "no {part:?} in {reports:?}"
+        );
     }
     match (&case.differs, &case.general) {
         (Some(_), Some(quote)) => {
@@ -133,10 +154,16 @@ fn check_verdict(case: &Case, resources: &[Value], settings: MeshSettings) -> Re
             let is_listed = words(&read(GENERAL_DIFFERENCES)).contains(&words(quote));
             ensure!(is_listed, "no {quote:?} in {GENERAL_DIFFERENCES}");
         }
-        (Some(istio), None) => ensure!(!reports.is_empty(), "all resources are `same`, but: {istio}"),
+        (Some(istio), None) => ensure!(
+            !reports.is_empty(),
+            "all resources are `same`, but: {istio}"
+        ),
         (None, general) => {
             ensure!(general.is_none(), "`general` requires `differs`");
-            ensure!(reports.is_empty() || case.reported.is_some(), "the case is the same, but: {reports:?}");
+            ensure!(
+                reports.is_empty() || case.reported.is_some(),
+                "the case is the same, but: {reports:?}"
+            );
         }
     }
     Ok(())

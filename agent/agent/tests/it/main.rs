@@ -1,7 +1,15 @@
 //! Tests of the whole agent, and of its local gRPC API with real sockets and a real Envoy.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed helper is a failed test")]
-#![allow(dead_code, unreachable_pub, reason = "other crates' tests use the rest of the shared fakes")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a failed helper is a failed test"
+)]
+#![allow(
+    dead_code,
+    unreachable_pub,
+    reason = "other crates' tests use the rest of the shared fakes"
+)]
 
 mod access;
 mod agent_on_kubernetes;

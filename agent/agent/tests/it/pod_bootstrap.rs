@@ -28,12 +28,16 @@ use crate::support::{Ca, DEADLINE, bundles, unused_address, within_deadline, wor
 
 /// Replaces all files at once, as a kubelet does.
 fn project(volume: &Path, token: &str, ca: &Ca) {
-    let secrets =
-        secret_files().map(|(name, text)| (name, text.replace(DIRECTORY, volume.to_str().unwrap())));
+    let secrets = secret_files()
+        .map(|(name, text)| (name, text.replace(DIRECTORY, volume.to_str().unwrap())));
     let version = volume.join(format!("..{token}"));
     std::fs::create_dir(&version).unwrap();
-    for (name, text) in
-        [("token", token.to_owned()), ("ca.pem", bundle_to_pem(&ca.bundle()))].into_iter().chain(secrets)
+    for (name, text) in [
+        ("token", token.to_owned()),
+        ("ca.pem", bundle_to_pem(&ca.bundle())),
+    ]
+    .into_iter()
+    .chain(secrets)
     {
         std::fs::write(version.join(name), text).unwrap();
         if !volume.join(name).is_symlink() {
@@ -55,10 +59,14 @@ async fn await_token(agent: &TcpListener, ca: &Ca, token: &str) {
     });
     let acceptor = TlsAcceptor::from(tls.unwrap());
     loop {
-        let Ok(stream) = acceptor.accept(agent.accept().await.unwrap().0).await else { continue };
+        let Ok(stream) = acceptor.accept(agent.accept().await.unwrap().0).await else {
+            continue;
+        };
         let (sender, mut tokens) = mpsc::unbounded_channel();
         let service = service_fn(|request: hyper::Request<_>| {
-            sender.send(request.headers()[TOKEN_HEADER].clone()).unwrap();
+            sender
+                .send(request.headers()[TOKEN_HEADER].clone())
+                .unwrap();
             std::future::pending::<std::io::Result<hyper::Response<String>>>()
         });
         tokio::select! {
@@ -84,7 +92,10 @@ async fn check(pod: Pod) {
     let edit = |bootstrap: &mut Value| {
         *bootstrap = text.parse().unwrap();
         // This agent sends no configuration.
-        bootstrap["dynamic_resources"].as_object_mut().unwrap().retain(|name, _| name == "ads_config");
+        bootstrap["dynamic_resources"]
+            .as_object_mut()
+            .unwrap()
+            .retain(|name, _| name == "ads_config");
     };
     let (old, new) = (Ca::new("east"), Ca::new("east"));
     project(volume.path(), "first", &old);
@@ -102,25 +113,46 @@ async fn check(pod: Pod) {
             (READY_PORT, "/ready", Some(200)),
             (READY_PORT, "/healthz/ready", Some(200)),
             (METRICS_PORT, "/stats/prometheus", Some(200)),
-            (READY_PORT, "/stats/prometheus", Some(if pod.is_gateway { 404 } else { 200 })),
+            (
+                READY_PORT,
+                "/stats/prometheus",
+                Some(if pod.is_gateway { 404 } else { 200 }),
+            ),
             (STATUS_PORT, "/quitquitquit", status),
             (STATUS_PORT, "/healthz/ready", status),
             (STATUS_PORT, "/stats/prometheus", status),
         ] {
             let address = SocketAddr::new(address, port);
-            let responds =
-                async || http_get(address, "pod", path).await.ok().map(|(status, _)| status) == expected;
-            assert!(eventually(DEADLINE, responds).await.is_ok(), "{address}{path}");
+            let responds = async || {
+                http_get(address, "pod", path)
+                    .await
+                    .ok()
+                    .map(|(status, _)| status)
+                    == expected
+            };
+            assert!(
+                eventually(DEADLINE, responds).await.is_ok(),
+                "{address}{path}"
+            );
         }
     }
 }
 
 #[tokio::test]
 async fn sidecar_follows_its_token_and_ca_without_inotify_and_listens_on_loopback() {
-    check(Pod { has_status_port: true, ..Pod::default() }).await;
+    check(Pod {
+        has_status_port: true,
+        ..Pod::default()
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn gateway_follows_its_token_and_ca_without_inotify_and_listens_on_loopback() {
-    check(Pod { is_gateway: true, has_status_port: true, ..Pod::default() }).await;
+    check(Pod {
+        is_gateway: true,
+        has_status_port: true,
+        ..Pod::default()
+    })
+    .await;
 }

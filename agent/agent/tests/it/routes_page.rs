@@ -32,13 +32,21 @@ fn documents() -> [Value; 2] {
     let document = |kind: &str, spec: Value| json!({"apiVersion": "networking.istio.io/v1", "kind": kind, "metadata": {"name": "web"}, "spec": spec});
     [
         document(virtual_service, json!({"hosts": ["web"], "http": rules})),
-        document(destination_rule, json!({"host": "web", "subsets": [subset("v1"), subset("v2")]})),
+        document(
+            destination_rule,
+            json!({"host": "web", "subsets": [subset("v1"), subset("v2")]}),
+        ),
     ]
 }
 
 /// Two pods of the service `demo/web`, with their versions, and a client.
 fn cluster(more: &[Value]) -> Vec<Value> {
-    [&parse(include_str!("routes_page.yaml")), &documents()[..], more].concat()
+    [
+        &parse(include_str!("routes_page.yaml")),
+        &documents()[..],
+        more,
+    ]
+    .concat()
 }
 
 fn federation() -> Clusterset {
@@ -50,7 +58,12 @@ async fn page(more: &[Value]) -> RoutesPage {
 }
 
 fn addresses(targets: &Value) -> Vec<&str> {
-    targets.as_array().unwrap().iter().map(|target| target["address"].as_str().unwrap()).collect()
+    targets
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|target| target["address"].as_str().unwrap())
+        .collect()
 }
 
 #[tokio::test]
@@ -58,8 +71,14 @@ async fn page_lists_endpoints_and_rules_of_each_port() {
     let page = page(&[]).await;
     let ports = page.get("demo/web", &[]).await;
     let http = &ports[0];
-    assert_eq!((&http["host"], &http["port"]), (&json!("web.demo.svc.cluster.local"), &json!(80)));
-    assert_eq!(addresses(&http["targets"]), ["10.0.1.1:8080", "10.0.1.2:8080"]);
+    assert_eq!(
+        (&http["host"], &http["port"]),
+        (&json!("web.demo.svc.cluster.local"), &json!(80))
+    );
+    assert_eq!(
+        addresses(&http["targets"]),
+        ["10.0.1.1:8080", "10.0.1.2:8080"]
+    );
     assert_eq!(http["request"], Value::Null);
     let rule = json!({
         "source": "VirtualService demo/web, rule 2",
@@ -67,16 +86,24 @@ async fn page_lists_endpoints_and_rules_of_each_port() {
         "conditions": "client with label app=client, path starts with /cart",
         "action": "75 % web.demo subset v1, 25 % subset v3",
     });
-    assert_eq!((http["rules"].as_array().unwrap().len(), &http["rules"][1]), (3, &rule));
-    assert_eq!((&ports[1]["port"], &ports[1]["rules"]), (&json!(5432), &json!([])), "TCP has no requests");
+    assert_eq!(
+        (http["rules"].as_array().unwrap().len(), &http["rules"][1]),
+        (3, &rule)
+    );
+    assert_eq!(
+        (&ports[1]["port"], &ports[1]["rules"]),
+        (&json!(5432), &json!([])),
+        "TCP has no requests"
+    );
     assert_eq!(page.get("demo/other", &[]).await, json!([]));
 }
 
 #[tokio::test]
 async fn page_shows_what_happens_to_a_request() {
     let page = page(&[]).await;
-    let evaluate =
-        async |parameters: &[(&str, &str)]| page.get("demo/web", parameters).await[0]["request"].clone();
+    let evaluate = async |parameters: &[(&str, &str)]| {
+        page.get("demo/web", parameters).await[0]["request"].clone()
+    };
 
     let cart = evaluate(&[("path", "/cart?id=1"), ("pod", CLIENT)]).await;
     assert_eq!(cart["rule"]["source"], "VirtualService demo/web, rule 2");
@@ -100,16 +127,28 @@ async fn page_shows_what_happens_to_a_request() {
         ("header", "X: 1"),
         ("header", "End-User: jason"),
     ];
-    assert_eq!(evaluate(&labeled).await["rule"]["source"], "VirtualService demo/web, rule 1");
+    assert_eq!(
+        evaluate(&labeled).await["rule"]["source"],
+        "VirtualService demo/web, rule 1"
+    );
     let tea = evaluate(&[("path", "/?id=1"), ("method", "POST")]).await;
-    assert_eq!((&tea["action"], &tea["destinations"]), (&json!("respond with status 418"), &json!([])));
+    assert_eq!(
+        (&tea["action"], &tea["destinations"]),
+        (&json!("respond with status 418"), &json!([]))
+    );
     let unmatched = evaluate(&[("path", "/")]).await;
     assert_eq!(
         (&unmatched["rule"], &unmatched["action"]),
-        (&Value::Null, &json!("respond with status 404, because no rule matches"))
+        (
+            &Value::Null,
+            &json!("respond with status 404, because no rule matches")
+        )
     );
     let tcp = &page.get("demo/web", &[("path", "/")]).await[1]["request"];
-    assert_eq!(tcp["destinations"][0]["to"], "web.demo.svc.cluster.local:5432");
+    assert_eq!(
+        tcp["destinations"][0]["to"],
+        "web.demo.svc.cluster.local:5432"
+    );
 }
 
 #[tokio::test]
@@ -120,7 +159,10 @@ async fn page_shows_no_mtls_where_a_destination_rule_disables_it() {
     });
     for (rules, has_mtls) in [(&[][..], true), (&[rule], false)] {
         let page = page(rules).await;
-        assert_eq!(page.get("demo/web", &[]).await[0]["targets"][0]["mtls"].is_string(), has_mtls);
+        assert_eq!(
+            page.get("demo/web", &[]).await[0]["targets"][0]["mtls"].is_string(),
+            has_mtls
+        );
     }
 }
 
@@ -136,7 +178,10 @@ async fn page_rejects_invalid_parameters() {
         ("user", "x"),
     ] {
         let (status, problem) = page.send("demo/web", &[(name, value)]).await;
-        assert!(status == 400 && problem.contains(name) && problem.contains("use "), "{status}: {problem}");
+        assert!(
+            status == 400 && problem.contains(name) && problem.contains("use "),
+            "{status}: {problem}"
+        );
     }
 }
 
@@ -150,17 +195,29 @@ async fn page_explains_hosts_outside_of_the_clusterset() {
         {"route": [{"destination": {"host": "api.example.com"}}]},
     ]);
     let rules = json!({"hosts": ["api.example.com"], "http": rules});
-    let documents = [object("ServiceEntry", entry), object("VirtualService", rules)];
+    let documents = [
+        object("ServiceEntry", entry),
+        object("VirtualService", rules),
+    ];
     let page = page(&documents).await;
-    let id = agent_translate::routing::service_entries::host_id("api.example.com").unwrap().to_string();
-    for (path, expected) in
-        [("/", &["api.example.com:443"][..]), ("/web", &["10.0.1.1:8080", "10.0.1.2:8080"])]
-    {
+    let id = agent_translate::routing::service_entries::host_id("api.example.com")
+        .unwrap()
+        .to_string();
+    for (path, expected) in [
+        ("/", &["api.example.com:443"][..]),
+        ("/web", &["10.0.1.1:8080", "10.0.1.2:8080"]),
+    ] {
         let ports = page.get(&id, &[("path", path)]).await;
-        assert_eq!((&ports[0]["host"], &ports[0]["port"]), (&json!("api.example.com"), &json!(80)));
+        assert_eq!(
+            (&ports[0]["host"], &ports[0]["port"]),
+            (&json!("api.example.com"), &json!(80))
+        );
         let destination = &ports[0]["request"]["destinations"][0];
         assert_eq!(
-            (addresses(&destination["targets"]).as_slice(), &destination["status"]),
+            (
+                addresses(&destination["targets"]).as_slice(),
+                &destination["status"]
+            ),
             (expected, &Value::Null)
         );
     }
@@ -168,46 +225,80 @@ async fn page_explains_hosts_outside_of_the_clusterset() {
 
 #[test]
 fn clients_prefer_the_service_entry_of_their_namespace() {
-    let entries = [("private", "."), ("isthmus-system", "*"), ("team", "*"), ("shop", ".")].map(
-        |(namespace, export)| {
-            let port = json!({"number": 80, "name": "http", "protocol": "HTTP"});
-            let mut entry = resource(
-                "ServiceEntry",
-                "api",
-                json!({"hosts": ["api.example.com"], "ports": [port], "exportTo": [export]}),
-            );
-            entry["metadata"]["namespace"] = namespace.into();
-            entry
-        },
-    );
+    let entries = [
+        ("private", "."),
+        ("isthmus-system", "*"),
+        ("team", "*"),
+        ("shop", "."),
+    ]
+    .map(|(namespace, export)| {
+        let port = json!({"number": 80, "name": "http", "protocol": "HTTP"});
+        let mut entry = resource(
+            "ServiceEntry",
+            "api",
+            json!({"hosts": ["api.example.com"], "ports": [port], "exportTo": [export]}),
+        );
+        entry["metadata"]["namespace"] = namespace.into();
+        entry
+    });
     let ir = publish(&MeshSender::default(), &entries, federation()).ir;
-    for (client, owner) in
-        [("private", "private"), ("shop", "shop"), ("team", "team"), ("demo", "isthmus-system")]
-    {
+    for (client, owner) in [
+        ("private", "private"),
+        ("shop", "shop"),
+        ("team", "team"),
+        ("demo", "isthmus-system"),
+    ] {
         let client = client.parse().unwrap();
-        let view = ir.for_client(Client { namespace: Some(&client), ..Client::UNKNOWN });
+        let view = ir.for_client(Client {
+            namespace: Some(&client),
+            ..Client::UNKNOWN
+        });
         let scope = view.egress_scope();
         let port = &view.external_ports()[scope.external[0]];
-        assert_eq!((scope.external.len(), port.host.namespace.as_str()), (1, owner));
-        assert_eq!(view.external_port(&port.id.port), Some(port), "explain agrees");
+        assert_eq!(
+            (scope.external.len(), port.host.namespace.as_str()),
+            (1, owner)
+        );
+        assert_eq!(
+            view.external_port(&port.id.port),
+            Some(port),
+            "explain agrees"
+        );
     }
 }
 
 #[test]
 fn servers_get_the_first_rules_for_the_clusterset() {
-    let listener = |number| (port("demo/web", number), egress("127.240.0.1", AppProtocol::Http, []));
+    let listener = |number| {
+        (
+            port("demo/web", number),
+            egress("127.240.0.1", AppProtocol::Http, []),
+        )
+    };
     let egress = (1..=100).map(listener).collect();
-    let translation =
-        publish(&MeshSender::default(), &cluster(&[]), Clusterset { imports: egress, ..federation() });
+    let translation = publish(
+        &MeshSender::default(),
+        &cluster(&[]),
+        Clusterset {
+            imports: egress,
+            ..federation()
+        },
+    );
     let reported = diagnostics::reported(&translation.ir);
     let first = reported.values().next().unwrap();
     assert_eq!(first[1].action, "75 % web.demo subset v1, 25 % subset v3");
-    assert_eq!((first.len(), reported.values().flatten().count()), (3, MAX_RULES));
+    assert_eq!(
+        (first.len(), reported.values().flatten().count()),
+        (3, MAX_RULES)
+    );
 }
 
 #[tokio::test]
 async fn page_follows_a_request_to_a_gateway() {
-    let listeners = [json!({"port": 80, "protocol": "HTTP"}), json!({"port": 5432, "protocol": "TCP"})];
+    let listeners = [
+        json!({"port": 80, "protocol": "HTTP"}),
+        json!({"port": 5432, "protocol": "TCP"}),
+    ];
     let web = json!({"name": "web", "port": 80});
     let page = page(&[
 resource("GatewayClass", "isthmus", json!({"controllerName": agent_objects::GATEWAY_CONTROLLER})),
@@ -216,7 +307,11 @@ route("HTTPRoute", "*.example.com", json!([{"backendRefs": [web]}, {"matches": [
 route("TCPRoute", "*", json!([{"backendRefs": [web, {"name": "missing", "port": 80, "weight": 3}]}])),
 ]).await;
 
-    let to_cart = [("header", "host: shop.example.com"), ("label", "app=client"), ("path", "/cart")];
+    let to_cart = [
+        ("header", "host: shop.example.com"),
+        ("label", "app=client"),
+        ("path", "/cart"),
+    ];
     let (status, text) = page.send_to("gateways/demo/edge", &to_cart).await;
     let ports: Value = serde_json::from_str(&text).unwrap();
     assert_eq!(
@@ -224,10 +319,18 @@ route("TCPRoute", "*", json!([{"backendRefs": [web, {"name": "missing", "port": 
         (200, &json!("HTTPRoute demo/any.example.com, rule 2"))
     );
     let destinations = &ports[1]["request"]["destinations"];
-    assert_eq!((&destinations[0]["share"], addresses(&destinations[0]["targets"]).len()), (&json!(250), 2));
+    assert_eq!(
+        (
+            &destinations[0]["share"],
+            addresses(&destinations[0]["targets"]).len()
+        ),
+        (&json!(250), 2)
+    );
     assert_eq!(destinations[1]["status"], 503);
 
-    let (_, text) = page.send_to("gateways/demo/edge", &[("header", "host: other.example")]).await;
+    let (_, text) = page
+        .send_to("gateways/demo/edge", &[("header", "host: other.example")])
+        .await;
     assert!(text.contains("no route has this host"), "{text}");
     assert_eq!(page.send_to("gateways/demo/edge", &[]).await.0, 400);
     assert_eq!(page.send_to("gateways/demo/other", &to_cart).await.0, 404);
@@ -254,22 +357,41 @@ async fn page_says_who_may_call_a_service() {
         let check: Value = serde_json::from_str(&text).unwrap();
         let decisions = check["ports"][0]["decisions"].as_array().unwrap().clone();
         let decision = |decision: &Value| {
-            format!("{}: {}", decision["pods"][0].as_str().unwrap(), decision["verdict"].as_str().unwrap())
+            format!(
+                "{}: {}",
+                decision["pods"][0].as_str().unwrap(),
+                decision["verdict"].as_str().unwrap()
+            )
         };
         let mut decisions: Vec<String> = decisions.iter().map(decision).collect();
         decisions.sort();
         decisions
     };
     let west = ("client", "west/shop/web");
-    assert_eq!(check(&[west]).await, ["10.0.1.1:8080: depends", "10.0.1.2:8080: allowed"]);
+    assert_eq!(
+        check(&[west]).await,
+        ["10.0.1.1:8080: depends", "10.0.1.2:8080: allowed"]
+    );
     let paid = [west, ("path", "/pay")];
-    assert_eq!(check(&paid).await, ["10.0.1.1:8080: allowed", "10.0.1.2:8080: allowed"]);
-    assert_eq!(check(&[("client", "none")]).await, ["10.0.1.1:8080: refused", "10.0.1.2:8080: allowed"]);
-    let (status, text) = page.send_to("access/demo/web", &[("client", "north/a/b")]).await;
+    assert_eq!(
+        check(&paid).await,
+        ["10.0.1.1:8080: allowed", "10.0.1.2:8080: allowed"]
+    );
+    assert_eq!(
+        check(&[("client", "none")]).await,
+        ["10.0.1.1:8080: refused", "10.0.1.2:8080: allowed"]
+    );
+    let (status, text) = page
+        .send_to("access/demo/web", &[("client", "north/a/b")])
+        .await;
     assert_eq!((status, text.as_str()), (400, "there is no cluster north"));
     let (_, matrix) = page.send_to("access", &[]).await;
     let matrix: Value = serde_json::from_str(&matrix).unwrap();
-    assert_eq!(matrix.as_array().unwrap().len(), 4, "two ports, and one client with and without mTLS");
+    assert_eq!(
+        matrix.as_array().unwrap().len(),
+        4,
+        "two ports, and one client with and without mTLS"
+    );
 }
 
 #[test]
@@ -287,10 +409,16 @@ fn rules_about_exported_services_are_reported() {
     });
     let resources = cluster(&[policy]);
     let reported = |config: &Clusterset| {
-        diagnostics::reported_access(&publish(&MeshSender::default(), &resources, config.clone()).ir)
+        diagnostics::reported_access(
+            &publish(&MeshSender::default(), &resources, config.clone()).ir,
+        )
     };
     let mut config = federation();
-    assert_eq!(reported(&config), BTreeMap::new(), "the service is not exported");
+    assert_eq!(
+        reported(&config),
+        BTreeMap::new(),
+        "the service is not exported"
+    );
     config.exports.insert(port("demo/web", 80), exported());
     let reported = reported(&config);
     let rules = &reported[&"demo/web".parse().unwrap()];

@@ -47,7 +47,13 @@ pub fn unused_address() -> IpAddr {
     assert!(next < 1_000, "the tests use more than 1,000 addresses");
     // Four blocks of 250. The other bits keep processes apart.
     let [block, index] = [next / 250, next % 250].map(|part| u8::try_from(part).unwrap());
-    Ipv4Addr::new(127, index + 2, (block << 6) | (high & 63), low.clamp(1, 254)).into()
+    Ipv4Addr::new(
+        127,
+        index + 2,
+        (block << 6) | (high & 63),
+        low.clamp(1, 254),
+    )
+    .into()
 }
 
 pub fn trust_domain(cluster: &str) -> TrustDomain {
@@ -60,11 +66,16 @@ pub struct Ca(pub Arc<DomainCa>);
 impl Ca {
     pub fn new(cluster: &str) -> Self {
         let lifetime = Lifetime::starting_at(SystemTime::now(), DAY);
-        Self(Arc::new(DomainCa::create(&trust_domain(cluster), lifetime).unwrap()))
+        Self(Arc::new(
+            DomainCa::create(&trust_domain(cluster), lifetime).unwrap(),
+        ))
     }
 
     pub fn issuer(&self) -> Arc<LocalCa> {
-        Arc::new(LocalCa::new(Arc::clone(&self.0), Duration::from_secs(3_600)))
+        Arc::new(LocalCa::new(
+            Arc::clone(&self.0),
+            Duration::from_secs(3_600),
+        ))
     }
 
     pub fn identity(&self, id: &str) -> Identity {
@@ -72,7 +83,12 @@ impl Ca {
     }
 
     pub fn bundle(&self) -> Bundle {
-        Bundle::new(self.0.domain().clone(), vec![self.0.ca_certificate()], 1, 60)
+        Bundle::new(
+            self.0.domain().clone(),
+            vec![self.0.ca_certificate()],
+            1,
+            60,
+        )
     }
 }
 
@@ -85,7 +101,10 @@ pub fn bundles<'a>(cas: impl IntoIterator<Item = &'a Ca>) -> SharedBundles {
 pub fn config<'a>(clusters: impl IntoIterator<Item = (&'a str, &'a Ca)>) -> Clusterset {
     let clusters: Vec<_> = clusters.into_iter().collect();
     Clusterset::new(Trust {
-        bundles: clusters.iter().map(|(cluster, ca)| (trust_domain(cluster), ca.bundle())).collect(),
+        bundles: clusters
+            .iter()
+            .map(|(cluster, ca)| (trust_domain(cluster), ca.bundle()))
+            .collect(),
         cluster_domains: clusters
             .iter()
             .map(|(name, _)| (trust_domain(name), name.parse().unwrap()))
@@ -95,7 +114,10 @@ pub fn config<'a>(clusters: impl IntoIterator<Item = (&'a str, &'a Ca)>) -> Clus
 }
 
 pub fn port(service: &str, port: u16) -> ServicePortId {
-    ServicePortId { service: service.parse().unwrap(), port: port.try_into().unwrap() }
+    ServicePortId {
+        service: service.parse().unwrap(),
+        port: port.try_into().unwrap(),
+    }
 }
 
 /// A target in this cluster, without TLS.
@@ -135,7 +157,12 @@ pub fn egress(
     app: AppProtocol,
     groups: impl IntoIterator<Item = Vec<Endpoint>>,
 ) -> Arc<ImportedPort> {
-    let priorities = Arc::new(groups.into_iter().map(|endpoints| Priority { endpoints }).collect());
+    let priorities = Arc::new(
+        groups
+            .into_iter()
+            .map(|endpoints| Priority { endpoints })
+            .collect(),
+    );
     ImportedPort::new(PortEndpoints {
         vip: vec![vip.parse().unwrap()],
         priorities,
@@ -179,8 +206,14 @@ impl LocalApiServer {
 
     async fn start_in(dir: TempDir, ca: &Ca) -> Self {
         let (config, receiver) = agent_xds::config::channel();
-        let api =
-            LocalApi::bind(&socket(&dir), receiver, ca.issuer(), &mut Registry::default()).await.unwrap();
+        let api = LocalApi::bind(
+            &socket(&dir),
+            receiver,
+            ca.issuer(),
+            &mut Registry::default(),
+        )
+        .await
+        .unwrap();
         Self::run(api, config, dir)
     }
 
@@ -190,7 +223,16 @@ impl LocalApiServer {
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
         let task = tokio::spawn(async move { api.run(stopped).await.unwrap() });
-        Self { address: socket(&dir), config, status, gateways, traffic, stop, task, dir }
+        Self {
+            address: socket(&dir),
+            config,
+            status,
+            gateways,
+            traffic,
+            stop,
+            task,
+            dir,
+        }
     }
 }
 
@@ -200,5 +242,7 @@ pub fn socket(dir: &TempDir) -> LocalAddr {
 
 /// Returns the result of a future. Panics if it takes longer than [`DEADLINE`].
 pub async fn within_deadline<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(DEADLINE, future).await.expect("no result before the deadline")
+    tokio::time::timeout(DEADLINE, future)
+        .await
+        .expect("no result before the deadline")
 }

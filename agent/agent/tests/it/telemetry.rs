@@ -41,13 +41,22 @@ fn logs(filter: &str) -> Value {
 async fn get(sidecar: &Sidecar, path: &str, headers: &[(&str, &[u8])]) -> reqwest::Response {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let request = client.get(format!("http://{}{path}", sidecar.address("web")));
-    headers.iter().fold(request, |request, (name, value)| request.header(*name, *value)).send().await.unwrap()
+    headers
+        .iter()
+        .fold(request, |request, (name, value)| {
+            request.header(*name, *value)
+        })
+        .send()
+        .await
+        .unwrap()
 }
 
 /// Waits until the series of a metric that have these labels add up to `expected`.
 async fn wait_sum(sidecar: &Sidecar, metric: &str, labels: &[&str], expected: u64) -> Page {
-    let reached =
-        eventually(DEADLINE, async || Page::scrape(sidecar.pod).await.sum(metric, labels) == expected).await;
+    let reached = eventually(DEADLINE, async || {
+        Page::scrape(sidecar.pod).await.sum(metric, labels) == expected
+    })
+    .await;
     let page = Page::scrape(sidecar.pod).await;
     assert!(
         reached.is_ok(),

@@ -7,7 +7,8 @@ use super::*;
 #[test]
 fn node_proxy_parses_the_client_in_the_alpn_names() {
     // `agent-xds` writes this fixture. Envoy replaces the command operators, and splits the list at the commas.
-    let format = include_str!("../../../../federation/api/fixtures/ba4e20ca/waypoint-alpn.txt").trim_end();
+    let format =
+        include_str!("../../../../federation/api/fixtures/ba4e20ca/waypoint-alpn.txt").trim_end();
     let client = "spiffe://east.lab/ns/demo/sa/client";
     let waypoint = PodWaypoint {
         name: "way".into(),
@@ -23,7 +24,10 @@ fn node_proxy_parses_the_client_in_the_alpn_names() {
         let names = format
             .replace("%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%", address)
             .replace("%DOWNSTREAM_PEER_URI_SAN%", client);
-        let names: Vec<Box<[u8]>> = names.split(',').map(|name| name.as_bytes().into()).collect();
+        let names: Vec<Box<[u8]>> = names
+            .split(',')
+            .map(|name| name.as_bytes().into())
+            .collect();
         let mut inbound = Inbound {
             client: waypoint.id.clone(),
             routed_for: None,
@@ -34,6 +38,9 @@ fn node_proxy_parses_the_client_in_the_alpn_names() {
             hop: Hop::ToWaypoint,
         };
         inbound.resolve_client(Some(&waypoint), &names).unwrap();
-        assert_eq!((inbound.source, inbound.client), (parse(address), Some(parse(client))));
+        assert_eq!(
+            (inbound.source, inbound.client),
+            (parse(address), Some(parse(client)))
+        );
     }
 }

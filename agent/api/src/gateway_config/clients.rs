@@ -7,15 +7,24 @@ use super::{ConvertError, Problem, field};
 use crate::gateway as wire;
 
 pub(super) fn rule(from: wire::ClientRule) -> Result<ClientRule, ConvertError> {
-    field::list("conditions", from.conditions, usize::MAX, |condition: wire::ClientCondition| {
-        let clients = field::list("clients", condition.clients, usize::MAX, identity)?;
-        Ok(ClientCondition { clients, is_negated: condition.negated })
-    })
+    field::list(
+        "conditions",
+        from.conditions,
+        usize::MAX,
+        |condition: wire::ClientCondition| {
+            let clients = field::list("clients", condition.clients, usize::MAX, identity)?;
+            Ok(ClientCondition {
+                clients,
+                is_negated: condition.negated,
+            })
+        },
+    )
 }
 
 fn identity(from: wire::ClientIdentity) -> Result<ClientIdentity, ConvertError> {
     let glob = |field, text: String| {
-        Glob::try_from(text).map_err(|_| ConvertError::new(field, Problem::Contradiction("has a second *")))
+        Glob::try_from(text)
+            .map_err(|_| ConvertError::new(field, Problem::Contradiction("has a second *")))
     };
     match from.identity {
         Some(Identity::Principal(text)) => Ok(ClientIdentity::Principal(glob("principal", text)?)),
@@ -37,12 +46,16 @@ pub(super) fn rules(rules: &[ClientRule]) -> Vec<wire::ClientRule> {
                 Identity::Account(wire::ServiceAccount { namespace, name })
             }
         };
-        wire::ClientIdentity { identity: Some(identity) }
+        wire::ClientIdentity {
+            identity: Some(identity),
+        }
     };
     let condition = |condition: &ClientCondition| wire::ClientCondition {
         clients: condition.clients.iter().map(identity).collect(),
         negated: condition.is_negated,
     };
-    let rule = |rule: &ClientRule| wire::ClientRule { conditions: rule.iter().map(condition).collect() };
+    let rule = |rule: &ClientRule| wire::ClientRule {
+        conditions: rule.iter().map(condition).collect(),
+    };
     rules.iter().map(rule).collect()
 }

@@ -15,14 +15,29 @@ const MAX_DRAINS: usize = MAX_PARTIAL_DRAINS + 1;
 pub(super) fn from_wire(
     from: Vec<wire::CompletedDrain>,
 ) -> Result<BTreeMap<DrainScope, CompletedDrain>, ConvertError> {
-    field::map("drains", from, MAX_DRAINS, |wire::CompletedDrain { scope, closes, endpoints }| {
-        let scope = field::parse("scope", &scope)?;
-        if !endpoints.is_empty() && !matches!(scope, DrainScope::Zone(_)) {
-            let problem = Problem::Contradiction("must be empty unless the scope is a zone");
-            return Err(ConvertError::new("endpoints", problem));
-        }
-        Ok((scope, CompletedDrain { closes, endpoints: addresses("endpoints", endpoints)? }))
-    })
+    field::map(
+        "drains",
+        from,
+        MAX_DRAINS,
+        |wire::CompletedDrain {
+             scope,
+             closes,
+             endpoints,
+         }| {
+            let scope = field::parse("scope", &scope)?;
+            if !endpoints.is_empty() && !matches!(scope, DrainScope::Zone(_)) {
+                let problem = Problem::Contradiction("must be empty unless the scope is a zone");
+                return Err(ConvertError::new("endpoints", problem));
+            }
+            Ok((
+                scope,
+                CompletedDrain {
+                    closes,
+                    endpoints: addresses("endpoints", endpoints)?,
+                },
+            ))
+        },
+    )
 }
 
 pub(super) fn to_wire(from: &BTreeMap<DrainScope, CompletedDrain>) -> Vec<wire::CompletedDrain> {
@@ -35,7 +50,9 @@ pub(super) fn to_wire(from: &BTreeMap<DrainScope, CompletedDrain>) -> Vec<wire::
 }
 
 pub(super) fn addresses(name: &str, from: Vec<String>) -> Result<BTreeSet<IpAddr>, ConvertError> {
-    field::list(name, from, usize::MAX, |text| field::ip::<IpAddr>("", &text))
+    field::list(name, from, usize::MAX, |text| {
+        field::ip::<IpAddr>("", &text)
+    })
 }
 
 /// Reads [`wire::ReportRequest::drained_connections`].
@@ -52,5 +69,10 @@ pub fn connections_from_wire(
 
 /// Writes [`wire::ReportRequest::drained_connections`].
 pub fn connections_to_wire(from: &BTreeMap<DrainScope, u32>) -> Vec<wire::DrainedConnections> {
-    from.iter().map(|(scope, &open)| wire::DrainedConnections { scope: scope.to_string(), open }).collect()
+    from.iter()
+        .map(|(scope, &open)| wire::DrainedConnections {
+            scope: scope.to_string(),
+            open,
+        })
+        .collect()
 }

@@ -26,14 +26,26 @@ impl TryFrom<wire::EgressListener> for (ServicePortId, EgressListener) {
             wire::AppProtocol::Tcp if from.undeclared => AppProtocol::Undeclared,
             wire::AppProtocol::Tcp | wire::AppProtocol::Unspecified => AppProtocol::Tcp,
         };
-        let vip = field::list("vip", from.vip, MAX_VIP_ADDRESSES, |text| field::ip("", &text))?;
+        let vip = field::list("vip", from.vip, MAX_VIP_ADDRESSES, |text| {
+            field::ip("", &text)
+        })?;
         let groups: Vec<_> = field::list("groups", from.groups, usize::MAX, group)?;
         let listen_port = match from.listen_port {
             0 => None,
             given => Some(field::port("listen_port", given)?),
         };
         let (connect_timeout, sticky) = (DEFAULT_CONNECT_TIMEOUT, from.sticky);
-        Ok((id, EgressListener { vip, listen_port, app, connect_timeout, sticky, groups: groups.into() }))
+        Ok((
+            id,
+            EgressListener {
+                vip,
+                listen_port,
+                app,
+                connect_timeout,
+                sticky,
+                groups: groups.into(),
+            },
+        ))
     }
 }
 
@@ -41,7 +53,9 @@ fn group(from: wire::TargetGroup) -> Result<TargetGroup, ConvertError> {
     if from.targets.is_empty() {
         return Err(ConvertError::new("targets", Problem::Missing));
     }
-    Ok(TargetGroup { targets: field::list("targets", from.targets, usize::MAX, target)? })
+    Ok(TargetGroup {
+        targets: field::list("targets", from.targets, usize::MAX, target)?,
+    })
 }
 
 fn target(from: wire::Target) -> Result<Target, ConvertError> {
@@ -65,9 +79,11 @@ fn via_mtls(from: wire::Mtls) -> Result<Via, ConvertError> {
         trust_domain: field::parse("trust_domain", &from.trust_domain)?,
         // Required: a default could accept any server.
         expect: match field::required("expect", from.expect)? {
-            WireExpect::OneOf(peers) => {
-                ExpectedPeer::OneOf(field::texts("one_of.identities", peers.identities, MAX_NAMES)?)
-            }
+            WireExpect::OneOf(peers) => ExpectedPeer::OneOf(field::texts(
+                "one_of.identities",
+                peers.identities,
+                MAX_NAMES,
+            )?),
             WireExpect::AnyOfNamespace(namespace) => {
                 ExpectedPeer::AnyOfNamespace(field::parse("any_of_namespace", &namespace)?)
             }
@@ -90,7 +106,9 @@ impl From<(&ServicePortId, &EgressListener)> for wire::EgressListener {
             groups: listener
                 .groups
                 .iter()
-                .map(|group| wire::TargetGroup { targets: group.targets.iter().map(Into::into).collect() })
+                .map(|group| wire::TargetGroup {
+                    targets: group.targets.iter().map(Into::into).collect(),
+                })
                 .collect(),
             app: app.into(),
             undeclared: listener.app == AppProtocol::Undeclared,
@@ -108,7 +126,11 @@ impl From<&Target> for wire::Target {
             cluster: from.cluster.to_string(),
             via: Some(match &from.via {
                 Via::Plain => WireVia::Plain(wire::Plain {}),
-                Via::Mtls { sni, trust_domain, expect } => WireVia::Mtls(wire::Mtls {
+                Via::Mtls {
+                    sni,
+                    trust_domain,
+                    expect,
+                } => WireVia::Mtls(wire::Mtls {
                     sni: sni.clone(),
                     trust_domain: trust_domain.to_string(),
                     expect: Some(match expect {

@@ -23,19 +23,25 @@ impl TryFrom<wire::IngressRoute> for (ServicePortId, ExportedPort) {
                 let problem = Problem::Contradiction("must be empty if all_clusters is set");
                 return Err(ConvertError::new("clusters", problem));
             }
-            (false, clusters) => ExportScope::Clusters(field::texts("clusters", clusters, MAX_NAMES)?),
+            (false, clusters) => {
+                ExportScope::Clusters(field::texts("clusters", clusters, MAX_NAMES)?)
+            }
         };
         let endpoints: BTreeSet<_> =
-            field::list("endpoints", from.endpoints, usize::MAX, |text| field::socket_address("", &text))?;
-        let subset = |subset: wire::Subset| {
-            let endpoints: BTreeSet<_> = field::list("endpoints", subset.endpoints, usize::MAX, |text| {
+            field::list("endpoints", from.endpoints, usize::MAX, |text| {
                 field::socket_address("", &text)
             })?;
+        let subset = |subset: wire::Subset| {
+            let endpoints: BTreeSet<_> =
+                field::list("endpoints", subset.endpoints, usize::MAX, |text| {
+                    field::socket_address("", &text)
+                })?;
             Ok((subset.name, endpoints))
         };
         let subsets = field::list("subsets", from.subsets, usize::MAX, subset)?;
         let (end_to_end, sticky) = (from.end_to_end, from.sticky);
-        let allow = |allow: wire::ClientRules| field::list("allow", allow.rules, usize::MAX, clients::rule);
+        let allow =
+            |allow: wire::ClientRules| field::list("allow", allow.rules, usize::MAX, clients::rule);
         let clients = ClientRules {
             deny: field::list("deny", from.deny, usize::MAX, clients::rule)?,
             allow: field::list("allow", from.allow, usize::MAX, allow)?,
@@ -44,15 +50,35 @@ impl TryFrom<wire::IngressRoute> for (ServicePortId, ExportedPort) {
         let traits = Arc::new(field::map("traits", from.traits, usize::MAX, traits)?);
         Ok((
             id,
-            ExportedPort { scope, end_to_end, endpoints, traits, sticky, subsets, clients, proxy_protocol },
+            ExportedPort {
+                scope,
+                end_to_end,
+                endpoints,
+                traits,
+                sticky,
+                subsets,
+                clients,
+                proxy_protocol,
+            },
         ))
     }
 }
 
 fn traits(from: wire::EndpointTraits) -> Result<(SocketAddr, EndpointTraits), ConvertError> {
-    let wire::EndpointTraits { address, id, end_to_end, identity, labels } = from;
+    let wire::EndpointTraits {
+        address,
+        id,
+        end_to_end,
+        identity,
+        labels,
+    } = from;
     let labels = labels.into_iter().map(Tag).collect();
-    let traits = EndpointTraits { id: EndpointId(id), end_to_end, identity: Tag(identity), labels };
+    let traits = EndpointTraits {
+        id: EndpointId(id),
+        end_to_end,
+        identity: Tag(identity),
+        labels,
+    };
     Ok((field::socket_address("address", &address)?, traits))
 }
 
@@ -60,19 +86,24 @@ impl From<(&ServicePortId, &ExportedPort)> for wire::IngressRoute {
     fn from((id, route): (&ServicePortId, &ExportedPort)) -> Self {
         let (all_clusters, clusters) = match &route.scope {
             ExportScope::All => (true, Vec::new()),
-            ExportScope::Clusters(clusters) => (false, clusters.iter().map(ToString::to_string).collect()),
+            ExportScope::Clusters(clusters) => {
+                (false, clusters.iter().map(ToString::to_string).collect())
+            }
         };
         let subset = |(name, endpoints): (&String, &BTreeSet<SocketAddr>)| wire::Subset {
             name: name.clone(),
             endpoints: endpoints.iter().map(ToString::to_string).collect(),
         };
-        let traits = route.traits.iter().map(|(address, traits)| wire::EndpointTraits {
-            address: address.to_string(),
-            id: traits.id.0,
-            end_to_end: traits.end_to_end,
-            identity: traits.identity.0,
-            labels: traits.labels.iter().map(|tag| tag.0).collect(),
-        });
+        let traits = route
+            .traits
+            .iter()
+            .map(|(address, traits)| wire::EndpointTraits {
+                address: address.to_string(),
+                id: traits.id.0,
+                end_to_end: traits.end_to_end,
+                identity: traits.identity.0,
+                labels: traits.labels.iter().map(|tag| tag.0).collect(),
+            });
         Self {
             namespace: id.service.namespace.to_string(),
             service: id.service.name.to_string(),
@@ -90,7 +121,9 @@ impl From<(&ServicePortId, &ExportedPort)> for wire::IngressRoute {
                 .clients
                 .allow
                 .iter()
-                .map(|rules| wire::ClientRules { rules: clients::rules(rules) })
+                .map(|rules| wire::ClientRules {
+                    rules: clients::rules(rules),
+                })
                 .collect(),
         }
     }

@@ -43,7 +43,10 @@ pub fn between(base: &GatewayConfig, next: &GatewayConfig) -> wire::GatewayConfi
         next: &'a BTreeMap<ServicePortId, T>,
     ) -> Vec<W> {
         let mut base = SortedLookup::new(base);
-        next.iter().filter(|(port, entry)| base.take(port) != Some(entry)).map(Into::into).collect()
+        next.iter()
+            .filter(|(port, entry)| base.take(port) != Some(entry))
+            .map(Into::into)
+            .collect()
     }
     wire::GatewayConfig {
         ingress: changed(&base.ingress, &next.ingress),
@@ -58,11 +61,34 @@ pub fn between(base: &GatewayConfig, next: &GatewayConfig) -> wire::GatewayConfi
 ///
 /// # Errors
 /// If a route or a listener is invalid.
-pub fn apply(base: &GatewayConfig, patch: wire::GatewayConfig) -> Result<GatewayConfig, ConvertError> {
+pub fn apply(
+    base: &GatewayConfig,
+    patch: wire::GatewayConfig,
+) -> Result<GatewayConfig, ConvertError> {
     let mut next = base.clone();
-    next.ingress.extend(field::map("ingress", patch.ingress, usize::MAX, ingress_route)?);
-    next.egress.extend(field::map("egress", patch.egress, usize::MAX, egress_listener)?);
-    next.udp_ingress.extend(field::map("udp_ingress", patch.udp_ingress, usize::MAX, ingress_route)?);
-    next.udp_egress.extend(field::map("udp_egress", patch.udp_egress, usize::MAX, egress_listener)?);
+    next.ingress.extend(field::map(
+        "ingress",
+        patch.ingress,
+        usize::MAX,
+        ingress_route,
+    )?);
+    next.egress.extend(field::map(
+        "egress",
+        patch.egress,
+        usize::MAX,
+        egress_listener,
+    )?);
+    next.udp_ingress.extend(field::map(
+        "udp_ingress",
+        patch.udp_ingress,
+        usize::MAX,
+        ingress_route,
+    )?);
+    next.udp_egress.extend(field::map(
+        "udp_egress",
+        patch.udp_egress,
+        usize::MAX,
+        egress_listener,
+    )?);
     Ok(next)
 }

@@ -10,9 +10,14 @@ use crate::damage::{damaged, damages, error_after};
 use crate::strategies;
 
 fn check_config(bytes: &[u8]) -> Result<(), TestCaseError> {
-    let Ok(message) = gateway::GatewayConfig::decode(bytes) else { return Ok(()) };
+    let Ok(message) = gateway::GatewayConfig::decode(bytes) else {
+        return Ok(());
+    };
     if let Ok(config) = GatewayConfig::try_from(message) {
-        prop_assert_eq!(GatewayConfig::try_from(gateway::GatewayConfig::from(&config)), Ok(config));
+        prop_assert_eq!(
+            GatewayConfig::try_from(gateway::GatewayConfig::from(&config)),
+            Ok(config)
+        );
     }
     Ok(())
 }
@@ -47,8 +52,14 @@ fn invalid_gateway_configurations_are_rejected_with_the_field() {
     }
     let cases: [(Change, &str); 11] = [
         (|_| {}, ""),
-        (|c| c.ingress.push(c.ingress[0].clone()), "ingress[1]: duplicate of a previous element"),
-        (|c| c.egress.push(c.egress[0].clone()), "egress[1]: duplicate of a previous element"),
+        (
+            |c| c.ingress.push(c.ingress[0].clone()),
+            "ingress[1]: duplicate of a previous element",
+        ),
+        (
+            |c| c.egress.push(c.egress[0].clone()),
+            "egress[1]: duplicate of a previous element",
+        ),
         (
             |c| c.bundles = vec![gateway::TrustBundle::default()],
             "bundles[0].trust_domain: trust domain is empty",
@@ -67,17 +78,32 @@ fn invalid_gateway_configurations_are_rejected_with_the_field() {
             |c| c.ingress[0].clusters.push("west".to_owned()),
             "ingress[0].clusters: must be empty if all_clusters is set",
         ),
-        (|c| c.ingress[0].endpoints.push("x".to_owned()), "ingress[0].endpoints[0]: not an ip:port"),
-        (|c| c.egress[0].groups[0].targets.clear(), "egress[0].groups[0].targets: missing"),
+        (
+            |c| c.ingress[0].endpoints.push("x".to_owned()),
+            "ingress[0].endpoints[0]: not an ip:port",
+        ),
+        (
+            |c| c.egress[0].groups[0].targets.clear(),
+            "egress[0].groups[0].targets: missing",
+        ),
         (
             |c| c.egress[0].groups[0].targets[0].weight = 0,
             "egress[0].groups[0].targets[0].weight: 0 is not between 1 and 4294967295",
         ),
-        (|c| *expect(c) = None, "egress[0].groups[0].targets[0].mtls.expect: missing"),
-        (|c| c.egress[0].vip = vec!["127.0.0.1".to_owned(); 3], "egress[0].vip: has 3 elements, more than 2"),
+        (
+            |c| *expect(c) = None,
+            "egress[0].groups[0].targets[0].mtls.expect: missing",
+        ),
+        (
+            |c| c.egress[0].vip = vec!["127.0.0.1".to_owned(); 3],
+            "egress[0].vip: has 3 elements, more than 2",
+        ),
     ];
     for (change, expected) in cases {
-        assert_eq!(error_after::<_, GatewayConfig>(valid_config(), change), expected);
+        assert_eq!(
+            error_after::<_, GatewayConfig>(valid_config(), change),
+            expected
+        );
     }
 }
 
@@ -109,7 +135,9 @@ fn valid_config() -> gateway::GatewayConfig {
             port: 80,
             app: gateway::AppProtocol::Http.into(),
             undeclared: false,
-            groups: vec![gateway::TargetGroup { targets: vec![target] }],
+            groups: vec![gateway::TargetGroup {
+                targets: vec![target],
+            }],
             ..gateway::EgressListener::default()
         }],
         ..gateway::GatewayConfig::default()
@@ -118,22 +146,37 @@ fn valid_config() -> gateway::GatewayConfig {
 
 fn drain(scope: &str, endpoints: &[&str]) -> gateway::CompletedDrain {
     let endpoints = endpoints.iter().map(ToString::to_string).collect();
-    gateway::CompletedDrain { scope: scope.to_owned(), closes: true, endpoints }
+    gateway::CompletedDrain {
+        scope: scope.to_owned(),
+        closes: true,
+        endpoints,
+    }
 }
 
 #[test]
 fn drains_survive_protobuf_and_json_and_are_not_sent_as_a_patch() {
     let base = GatewayConfig::try_from(valid_config()).unwrap();
     assert!(!serde_json::to_string(&base).unwrap().contains("drains"));
-    let drains = vec![drain("*", &[]), drain("demo/echo", &[]), drain("zone=a", &["10.0.0.1", "fd00::1"])];
+    let drains = vec![
+        drain("*", &[]),
+        drain("demo/echo", &[]),
+        drain("zone=a", &["10.0.0.1", "fd00::1"]),
+    ];
     for message in [
-        gateway::GatewayConfig { drains, ..valid_config() },
-        gateway::GatewayConfig { withheld_endpoints: vec!["10.0.0.1".to_owned()], ..valid_config() },
+        gateway::GatewayConfig {
+            drains,
+            ..valid_config()
+        },
+        gateway::GatewayConfig {
+            withheld_endpoints: vec!["10.0.0.1".to_owned()],
+            ..valid_config()
+        },
     ] {
         let config = GatewayConfig::try_from(message.clone()).unwrap();
         assert_eq!(gateway::GatewayConfig::from(&config), message);
         assert_eq!(
-            serde_json::from_str::<GatewayConfig>(&serde_json::to_string(&config).unwrap()).unwrap(),
+            serde_json::from_str::<GatewayConfig>(&serde_json::to_string(&config).unwrap())
+                .unwrap(),
             config
         );
         assert!(!patch::is_possible(&base, &config) && !patch::is_possible(&config, &base));
@@ -143,13 +186,29 @@ fn drains_survive_protobuf_and_json_and_are_not_sent_as_a_patch() {
 #[test]
 fn invalid_drains_are_rejected_with_the_field() {
     for (drains, expected) in [
-        (vec![drain("*", &[]); 2], "drains[1]: duplicate of a previous element"),
-        (vec![drain("*", &[]); 258], "drains: has 258 elements, more than 257"),
+        (
+            vec![drain("*", &[]); 2],
+            "drains[1]: duplicate of a previous element",
+        ),
+        (
+            vec![drain("*", &[]); 258],
+            "drains: has 258 elements, more than 257",
+        ),
         (vec![drain("echo", &[])], "drains[0].scope: "),
-        (vec![drain("*", &["10.0.0.1"])], "drains[0].endpoints: must be empty unless the scope is a zone"),
-        (vec![drain("zone=a", &["10.0.0.1:80"])], "drains[0].endpoints[0]: "),
+        (
+            vec![drain("*", &["10.0.0.1"])],
+            "drains[0].endpoints: must be empty unless the scope is a zone",
+        ),
+        (
+            vec![drain("zone=a", &["10.0.0.1:80"])],
+            "drains[0].endpoints[0]: ",
+        ),
     ] {
-        let error = GatewayConfig::try_from(gateway::GatewayConfig { drains, ..valid_config() }).unwrap_err();
+        let error = GatewayConfig::try_from(gateway::GatewayConfig {
+            drains,
+            ..valid_config()
+        })
+        .unwrap_err();
         assert!(error.to_string().starts_with(expected), "{error}");
     }
 }

@@ -9,7 +9,10 @@
 #[path = "../../../../federation/api/tests/it/damage.rs"]
 mod damage;
 #[path = "../../../../federation/kit/src/testing/fixtures.rs"]
-#[expect(unreachable_pub, reason = "shared with federation-kit, on which this crate must not depend")]
+#[expect(
+    unreachable_pub,
+    reason = "shared with federation-kit, on which this crate must not depend"
+)]
 mod fixtures;
 mod gateway_config;
 mod generated;

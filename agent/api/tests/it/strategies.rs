@@ -4,18 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::client_rules::{ClientCondition, ClientIdentity, ClientRule, ClientRules, Glob};
+use agent_data_plane::client_rules::{
+    ClientCondition, ClientIdentity, ClientRule, ClientRules, Glob,
+};
 use agent_data_plane::endpoint_selector::{EndpointTraits, Tag};
 use agent_data_plane::{
-    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ExportedPort, GatewayConfig, GatewayPaths,
-    ReverseCluster, ServicePortId, Target, TargetGroup, Trust, Via,
+    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ExportedPort, GatewayConfig,
+    GatewayPaths, ReverseCluster, ServicePortId, Target, TargetGroup, Trust, Via,
 };
 use federation_model::{AppProtocol, *};
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 
-use crate::model::{bundle, ip, label, port, scope, service_id, socket_address, spiffe_id, trust_domain};
+use crate::model::{
+    bundle, ip, label, port, scope, service_id, socket_address, spiffe_id, trust_domain,
+};
 
 fn service_port() -> impl Strategy<Value = ServicePortId> {
     (service_id(), port()).prop_map(|(service, port)| ServicePortId { service, port })
@@ -33,18 +37,30 @@ fn client_rule() -> impl Strategy<Value = ClientRule> {
     let identity = prop_oneof![
         glob().prop_map(ClientIdentity::Principal),
         glob().prop_map(ClientIdentity::Namespace),
-        (label(), label()).prop_map(|(namespace, name)| ClientIdentity::Account { namespace, name }),
+        (label(), label())
+            .prop_map(|(namespace, name)| ClientIdentity::Account { namespace, name }),
     ];
-    let condition = (vec(identity, 0..3), any::<bool>())
-        .prop_map(|(clients, is_negated)| ClientCondition { clients, is_negated });
+    let condition =
+        (vec(identity, 0..3), any::<bool>()).prop_map(|(clients, is_negated)| ClientCondition {
+            clients,
+            is_negated,
+        });
     vec(condition, 0..3)
 }
 
 fn ingress_route() -> impl Strategy<Value = ExportedPort> {
-    let clients = (vec(client_rule(), 0..3), vec(vec(client_rule(), 0..3), 0..3))
+    let clients = (
+        vec(client_rule(), 0..3),
+        vec(vec(client_rule(), 0..3), 0..3),
+    )
         .prop_map(|(deny, allow)| ClientRules { deny, allow });
-    (scope(), any::<bool>(), btree_set(socket_address(), 0..4).prop_map(Arc::new), clients).prop_map(
-        |(scope, end_to_end, endpoints, clients)| ExportedPort {
+    (
+        scope(),
+        any::<bool>(),
+        btree_set(socket_address(), 0..4).prop_map(Arc::new),
+        clients,
+    )
+        .prop_map(|(scope, end_to_end, endpoints, clients)| ExportedPort {
             clients,
             traits: Arc::new(
                 endpoints
@@ -68,8 +84,7 @@ fn ingress_route() -> impl Strategy<Value = ExportedPort> {
             endpoints,
             sticky: end_to_end,
             proxy_protocol: false,
-        },
-    )
+        })
 }
 
 fn via() -> impl Strategy<Value = Via> {
@@ -77,20 +92,24 @@ fn via() -> impl Strategy<Value = Via> {
         btree_set(spiffe_id(), 0..4).prop_map(ExpectedPeer::OneOf),
         label().prop_map(ExpectedPeer::AnyOfNamespace),
     ];
-    let mtls = (service_port(), trust_domain(), expect).prop_map(|(port, trust_domain, expect)| Via::Mtls {
-        sni: port.sni(),
-        trust_domain,
-        expect,
+    let mtls = (service_port(), trust_domain(), expect).prop_map(|(port, trust_domain, expect)| {
+        Via::Mtls {
+            sni: port.sni(),
+            trust_domain,
+            expect,
+        }
     });
     prop_oneof![Just(Via::Plain), mtls]
 }
 
 fn target() -> impl Strategy<Value = Target> {
-    (socket_address(), 1..=u32::MAX, label(), via()).prop_map(|(address, weight, cluster, via)| Target {
-        address,
-        weight,
-        cluster,
-        via,
+    (socket_address(), 1..=u32::MAX, label(), via()).prop_map(|(address, weight, cluster, via)| {
+        Target {
+            address,
+            weight,
+            cluster,
+            via,
+        }
     })
 }
 
@@ -103,15 +122,26 @@ fn egress_listener() -> impl Strategy<Value = EgressListener> {
     ];
     let group = vec(target(), 1..4).prop_map(|targets| TargetGroup { targets });
     let listen_port = option::of(any::<NonZeroU16>());
-    (vec(ip(), 0..=2), listen_port, app, vec(group, 0..4)).prop_map(|(vip, listen_port, app, groups)| {
-        let (connect_timeout, sticky) = (DEFAULT_CONNECT_TIMEOUT, app == AppProtocol::Http);
-        EgressListener { vip, listen_port, app, connect_timeout, sticky, groups: groups.into() }
-    })
+    (vec(ip(), 0..=2), listen_port, app, vec(group, 0..4)).prop_map(
+        |(vip, listen_port, app, groups)| {
+            let (connect_timeout, sticky) = (DEFAULT_CONNECT_TIMEOUT, app == AppProtocol::Http);
+            EgressListener {
+                vip,
+                listen_port,
+                app,
+                connect_timeout,
+                sticky,
+                groups: groups.into(),
+            }
+        },
+    )
 }
 
 fn paths() -> GatewayPaths {
-    let ([shop, south], address) =
-        (["shop", "south"].map(|id| id.parse::<ClusterId>().unwrap()), "192.0.2.2:15443".parse().unwrap());
+    let ([shop, south], address) = (
+        ["shop", "south"].map(|id| id.parse::<ClusterId>().unwrap()),
+        "192.0.2.2:15443".parse().unwrap(),
+    );
     GatewayPaths {
         internal_addresses: ["10.0.0.1:15444".parse().unwrap()].into(),
         reverse_to: [(south.clone(), [address].into())].into(),
@@ -122,29 +152,56 @@ fn paths() -> GatewayPaths {
 }
 
 pub(crate) fn gateway_config() -> impl Strategy<Value = GatewayConfig> {
-    let bundles = vec(bundle(), 0..4)
-        .prop_map(|bundles| bundles.into_iter().map(|b| (b.trust_domain.clone(), b)).collect());
+    let bundles = vec(bundle(), 0..4).prop_map(|bundles| {
+        bundles
+            .into_iter()
+            .map(|b| (b.trust_domain.clone(), b))
+            .collect()
+    });
     let routes = || {
-        (btree_map(service_port(), ingress_route(), 0..4), btree_map(service_port(), egress_listener(), 0..4))
+        (
+            btree_map(service_port(), ingress_route(), 0..4),
+            btree_map(service_port(), egress_listener(), 0..4),
+        )
     };
     let routes = (routes(), routes());
-    (label(), trust_domain(), bundles, btree_map(trust_domain(), label(), 0..4), routes).prop_map(
-        |(
-            cluster,
-            trust_domain,
-            bundles,
-            cluster_domains,
-            ((ingress, egress), (udp_ingress, udp_egress)),
-        )| GatewayConfig {
-            trust: Trust { cluster, trust_domain, bundles, cluster_domains },
-            peers: [("west".parse().unwrap(), ["192.0.2.1:15443".parse().unwrap()].into())].into(),
-            paths: if egress.is_empty() { GatewayPaths::default() } else { paths() },
-            ingress,
-            egress,
-            udp_ingress,
-            udp_egress,
-            drains: BTreeMap::new(),
-            withheld_endpoints: BTreeSet::new(),
-        },
+    (
+        label(),
+        trust_domain(),
+        bundles,
+        btree_map(trust_domain(), label(), 0..4),
+        routes,
     )
+        .prop_map(
+            |(
+                cluster,
+                trust_domain,
+                bundles,
+                cluster_domains,
+                ((ingress, egress), (udp_ingress, udp_egress)),
+            )| GatewayConfig {
+                trust: Trust {
+                    cluster,
+                    trust_domain,
+                    bundles,
+                    cluster_domains,
+                },
+                peers: [(
+                    "west".parse().unwrap(),
+                    ["192.0.2.1:15443".parse().unwrap()].into(),
+                )]
+                .into(),
+                paths: if egress.is_empty() {
+                    GatewayPaths::default()
+                } else {
+                    paths()
+                },
+                ingress,
+                egress,
+                udp_ingress,
+                udp_egress,
+                drains: BTreeMap::new(),
+                withheld_endpoints: BTreeSet::new(),
+            },
+        )
 }

@@ -55,7 +55,9 @@ impl TryFrom<String> for Glob {
         match &glob {
             // It would match nothing, and a policy that refuses would then refuse no client.
             Self::Exact(rest) | Self::Prefix(rest) | Self::Suffix(rest) if rest.contains('*') => {
-                Err(format!("{text:?} has another * than one at its beginning or end"))
+                Err(format!(
+                    "{text:?} has another * than one at its beginning or end"
+                ))
             }
             _ => Ok(glob),
         }
@@ -79,9 +81,12 @@ mod tests {
 
     #[test]
     fn wildcards_are_at_the_beginning_or_end() {
-        for (text, matching, other) in
-            [("a.b", "a.b", "acb"), ("a/*", "a/b", "a"), ("*.b", "a.b", "ab"), ("*", "a", "")]
-        {
+        for (text, matching, other) in [
+            ("a.b", "a.b", "acb"),
+            ("a/*", "a/b", "a"),
+            ("*.b", "a.b", "ab"),
+            ("*", "a", ""),
+        ] {
             let glob = Glob::try_from(text.to_owned()).unwrap();
             assert!(glob.matches(matching) && !glob.matches(other), "{text}");
             assert_eq!(String::from(glob), text);

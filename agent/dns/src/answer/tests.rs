@@ -1,6 +1,10 @@
 //! Questions with the answers that the DNS specification of KEP-1645 requires.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a test fails by panicking"
+)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +16,11 @@ use hickory_proto::rr::{Name, RData, Record, RecordType};
 use super::{Answer, look_up};
 
 fn port(name: Option<&str>, protocol: Protocol, port: u16) -> DnsPort {
-    DnsPort { name: name.map(|name| name.parse().unwrap()), protocol, port }
+    DnsPort {
+        name: name.map(|name| name.parse().unwrap()),
+        protocol,
+        port,
+    }
 }
 
 fn endpoint(cluster: &str, hostname: &str, address: &str) -> DnsEndpoint {
@@ -33,7 +41,10 @@ fn table() -> DnsTable {
         ],
     };
     let dual = DnsService {
-        kind: DnsKind::Vip(vec!["240.240.0.2".parse().unwrap(), "fd69:7374:686d::2".parse().unwrap()]),
+        kind: DnsKind::Vip(vec![
+            "240.240.0.2".parse().unwrap(),
+            "fd69:7374:686d::2".parse().unwrap(),
+        ]),
         ports: vec![port(None, Protocol::Tcp, 5432)],
     };
     let db = DnsService {
@@ -70,8 +81,13 @@ fn query(table: Option<&DnsTable>, name: &str, kind: RecordType) -> Vec<String> 
         Some(Answer::NoData) => vec!["nodata".to_owned()],
         Some(Answer::NxDomain) => vec!["nxdomain".to_owned()],
         Some(Answer::NotLoaded) => vec!["servfail".to_owned()],
-        Some(Answer::Records { answers, additionals }) => {
-            let additional = additionals.iter().map(|record| format!("+ {}", show(record)));
+        Some(Answer::Records {
+            answers,
+            additionals,
+        }) => {
+            let additional = additionals
+                .iter()
+                .map(|record| format!("+ {}", show(record)));
             answers.iter().map(show).chain(additional).collect()
         }
     }
@@ -83,7 +99,11 @@ fn answers_match_the_specification() {
     let table = table();
     let cases: &[(&str, RecordType, &[&str])] = &[
         // The zone itself.
-        ("dns-version.clusterset.local.", TXT, &["dns-version.clusterset.local. TXT 1.0.0"]),
+        (
+            "dns-version.clusterset.local.",
+            TXT,
+            &["dns-version.clusterset.local. TXT 1.0.0"],
+        ),
         ("dns-version.clusterset.local.", A, &["nodata"]),
         (
             "clusterset.local.",
@@ -104,7 +124,11 @@ fn answers_match_the_specification() {
         ("local.", A, &["another zone"]),
         (".", A, &["another zone"]),
         // A service with a VIP.
-        ("echo.demo.svc.clusterset.local.", A, &["echo.demo.svc.clusterset.local. A 240.240.0.1"]),
+        (
+            "echo.demo.svc.clusterset.local.",
+            A,
+            &["echo.demo.svc.clusterset.local. A 240.240.0.1"],
+        ),
         ("echo.demo.svc.clusterset.local.", AAAA, &["nodata"]),
         ("echo.demo.svc.clusterset.local.", MX, &["nodata"]),
         ("echo.demo.svc.clusterset.local.", PTR, &["nodata"]),
@@ -116,7 +140,11 @@ fn answers_match_the_specification() {
         ("none.demo.svc.clusterset.local.", A, &["nxdomain"]),
         ("none.demo.svc.clusterset.local.", SRV, &["nxdomain"]),
         // Case is ignored in the lookup and repeated in the answer.
-        ("EcHo.DeMo.SvC.ClusterSet.LOCAL.", A, &["EcHo.DeMo.SvC.ClusterSet.LOCAL. A 240.240.0.1"]),
+        (
+            "EcHo.DeMo.SvC.ClusterSet.LOCAL.",
+            A,
+            &["EcHo.DeMo.SvC.ClusterSet.LOCAL. A 240.240.0.1"],
+        ),
         // SRV: one named port, or all ports of the service, each number once.
         (
             "_http._tcp.echo.demo.svc.clusterset.local.",
@@ -127,12 +155,24 @@ fn answers_match_the_specification() {
             ],
         ),
         ("_http._tcp.echo.demo.svc.clusterset.local.", A, &["nodata"]),
-        ("_http._udp.echo.demo.svc.clusterset.local.", SRV, &["nxdomain"]),
-        ("_none._tcp.echo.demo.svc.clusterset.local.", SRV, &["nxdomain"]),
+        (
+            "_http._udp.echo.demo.svc.clusterset.local.",
+            SRV,
+            &["nxdomain"],
+        ),
+        (
+            "_none._tcp.echo.demo.svc.clusterset.local.",
+            SRV,
+            &["nxdomain"],
+        ),
         ("_tcp.echo.demo.svc.clusterset.local.", SRV, &["nodata"]),
         ("_tcp.dual.demo.svc.clusterset.local.", SRV, &["nxdomain"]),
         ("_sctp.echo.demo.svc.clusterset.local.", SRV, &["nxdomain"]),
-        ("http._tcp.echo.demo.svc.clusterset.local.", SRV, &["nxdomain"]),
+        (
+            "http._tcp.echo.demo.svc.clusterset.local.",
+            SRV,
+            &["nxdomain"],
+        ),
         (
             "echo.demo.svc.clusterset.local.",
             SRV,
@@ -155,7 +195,11 @@ fn answers_match_the_specification() {
                 "db.data.svc.clusterset.local. A 10.2.0.1",
             ],
         ),
-        ("db.data.svc.clusterset.local.", AAAA, &["db.data.svc.clusterset.local. AAAA fd00::1"]),
+        (
+            "db.data.svc.clusterset.local.",
+            AAAA,
+            &["db.data.svc.clusterset.local. AAAA fd00::1"],
+        ),
         (
             "db-1.west.db.data.svc.clusterset.local.",
             A,
@@ -169,7 +213,11 @@ fn answers_match_the_specification() {
         ("db-1.west.db.data.svc.clusterset.local.", AAAA, &["nodata"]),
         ("db-1.east.db.data.svc.clusterset.local.", A, &["nxdomain"]),
         ("db-1.north.db.data.svc.clusterset.local.", A, &["nxdomain"]),
-        ("a.db-1.west.db.data.svc.clusterset.local.", A, &["nxdomain"]),
+        (
+            "a.db-1.west.db.data.svc.clusterset.local.",
+            A,
+            &["nxdomain"],
+        ),
         // Reserved: no records, although names below it exist.
         ("west.db.data.svc.clusterset.local.", A, &["nodata"]),
         ("north.db.data.svc.clusterset.local.", A, &["nxdomain"]),
@@ -194,7 +242,11 @@ fn answers_match_the_specification() {
 
 #[test]
 fn answer_is_servfail_before_the_table_is_loaded() {
-    for name in ["echo.demo.svc.clusterset.local.", "clusterset.local.", "missing.svc.clusterset.local."] {
+    for name in [
+        "echo.demo.svc.clusterset.local.",
+        "clusterset.local.",
+        "missing.svc.clusterset.local.",
+    ] {
         assert_eq!(query(None, name, RecordType::A), ["servfail"], "{name}");
     }
     assert_eq!(query(None, "example.org.", RecordType::A), ["another zone"]);
@@ -203,5 +255,12 @@ fn answer_is_servfail_before_the_table_is_loaded() {
 #[test]
 fn empty_table_answers_nxdomain() {
     let empty = DnsTable::default();
-    assert_eq!(query(Some(&empty), "echo.demo.svc.clusterset.local.", RecordType::A), ["nxdomain"]);
+    assert_eq!(
+        query(
+            Some(&empty),
+            "echo.demo.svc.clusterset.local.",
+            RecordType::A
+        ),
+        ["nxdomain"]
+    );
 }

@@ -57,13 +57,26 @@ impl HostTable {
             let is_granted = targets.iter().any(|target| target.grant.is_some());
             if is_granted {
                 let text = name.as_str();
-                let ancestors = text.match_indices('.').filter_map(|(at, _)| text.get(at + 1..));
-                hosts.ancestors.extend(ancestors.filter_map(|ancestor| ancestor.parse().ok()));
+                let ancestors = text
+                    .match_indices('.')
+                    .filter_map(|(at, _)| text.get(at + 1..));
+                hosts
+                    .ancestors
+                    .extend(ancestors.filter_map(|ancestor| ancestor.parse().ok()));
             }
             let before = previous.as_ref().and_then(|hosts| hosts.entries.get(&name));
-            let positions = before.map(|host| Arc::clone(&host.positions)).unwrap_or_default();
+            let positions = before
+                .map(|host| Arc::clone(&host.positions))
+                .unwrap_or_default();
             let targets = targets.into_iter().filter_map(Target::new).collect();
-            hosts.entries.insert(name, Host { is_granted, targets, positions });
+            hosts.entries.insert(
+                name,
+                Host {
+                    is_granted,
+                    targets,
+                    positions,
+                },
+            );
         }
         self.0.store(Some(Arc::new(hosts)));
     }
@@ -75,7 +88,11 @@ impl HostTable {
 
 impl Host {
     /// Selects one of the usable clusters, in proportion to their shares.
-    pub(super) fn select(&self, kind: RecordType, is_usable: impl Fn(&Target) -> bool) -> Option<&Target> {
+    pub(super) fn select(
+        &self,
+        kind: RecordType,
+        is_usable: impl Fn(&Target) -> bool,
+    ) -> Option<&Target> {
         let [ipv4, ipv6, other] = &*self.positions;
         let position = match kind {
             RecordType::A => ipv4,
@@ -84,7 +101,9 @@ impl Host {
         };
         let usable = || self.targets.iter().filter(|target| is_usable(target));
         let total = usable().fold(0_u32, |total, target| total.saturating_add(target.share));
-        let point = (u64::from(position.fetch_add(GOLDEN_STEP, Ordering::Relaxed)) * u64::from(total)) >> 32;
+        let point = (u64::from(position.fetch_add(GOLDEN_STEP, Ordering::Relaxed))
+            * u64::from(total))
+            >> 32;
         let mut end = 0;
         usable().find(|target| {
             end += u64::from(target.share);
@@ -96,18 +115,31 @@ impl Host {
 impl Target {
     /// `None` without a share, or without an address and a valid alias.
     fn new(target: HostTarget) -> Option<Self> {
-        let HostTarget { cluster, ingress, share, .. } = target;
+        let HostTarget {
+            cluster,
+            ingress,
+            share,
+            ..
+        } = target;
         if share == 0 {
             return None;
         }
         let mut alias = None;
         if ingress.addresses.is_empty() {
-            let name = record::name(&format!("{}.", ingress.alias?.as_str().trim_end_matches('.')));
+            let name = record::name(&format!(
+                "{}.",
+                ingress.alias?.as_str().trim_end_matches('.')
+            ));
             if name.is_root() {
                 return None;
             }
             alias = Some(name);
         }
-        Some(Self { cluster, addresses: ingress.addresses, alias, share })
+        Some(Self {
+            cluster,
+            addresses: ingress.addresses,
+            alias,
+            share,
+        })
     }
 }

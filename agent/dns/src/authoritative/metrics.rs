@@ -10,7 +10,10 @@ use crate::wire::Transport;
 
 /// What became of a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, EncodeLabelValue)]
-#[allow(non_camel_case_types, reason = "the names are the label's values, which are lower case")]
+#[allow(
+    non_camel_case_types,
+    reason = "the names are the label's values, which are lower case"
+)]
 pub enum Outcome {
     /// Answered with records.
     answered,
@@ -62,15 +65,23 @@ impl AuthoritativeMetrics {
 
     /// The number of packets with this outcome.
     pub fn queries(&self, outcome: Outcome, transport: Transport) -> u64 {
-        self.queries.get_or_create(&QueryLabels::new(outcome, transport)).get()
+        self.queries
+            .get_or_create(&QueryLabels::new(outcome, transport))
+            .get()
     }
 
     pub(super) fn count_query(&self, outcome: Outcome, transport: Transport) {
-        self.queries.get_or_create(&QueryLabels::new(outcome, transport)).inc();
+        self.queries
+            .get_or_create(&QueryLabels::new(outcome, transport))
+            .inc();
     }
 
     pub(super) fn count_answer(&self, cluster: &ClusterId) {
-        self.answers.get_or_create(&AnswerLabels { cluster: cluster.to_string() }).inc();
+        self.answers
+            .get_or_create(&AnswerLabels {
+                cluster: cluster.to_string(),
+            })
+            .inc();
     }
 }
 

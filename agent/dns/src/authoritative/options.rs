@@ -63,8 +63,15 @@ pub enum AuthoritativeError {
 impl AuthoritativeOptions {
     /// Options with the default TTL and rate limit.
     pub fn new(listen: Vec<SocketAddr>, zone: GlobalHost, name_servers: Vec<GlobalHost>) -> Self {
-        let (ttl_seconds, responses_per_second) = (DEFAULT_TTL_SECONDS, DEFAULT_RESPONSES_PER_SECOND);
-        Self { listen, zone, name_servers, ttl_seconds, responses_per_second }
+        let (ttl_seconds, responses_per_second) =
+            (DEFAULT_TTL_SECONDS, DEFAULT_RESPONSES_PER_SECOND);
+        Self {
+            listen,
+            zone,
+            name_servers,
+            ttl_seconds,
+            responses_per_second,
+        }
     }
 
     /// Checks the bounds of the fields.
@@ -72,11 +79,21 @@ impl AuthoritativeOptions {
     /// # Errors
     /// For the first invalid field.
     pub fn validate(&self) -> Result<(), AuthoritativeError> {
-        let Self { listen, zone, name_servers, ttl_seconds, .. } = self;
+        let Self {
+            listen,
+            zone,
+            name_servers,
+            ttl_seconds,
+            ..
+        } = self;
         if listen.is_empty() {
             return Err(AuthoritativeError::NoAddress);
         }
-        if let Some(name) = name_servers.iter().chain([zone]).find(|name| name.as_str().starts_with('*')) {
+        if let Some(name) = name_servers
+            .iter()
+            .chain([zone])
+            .find(|name| name.as_str().starts_with('*'))
+        {
             return Err(AuthoritativeError::Wildcard(name.clone()));
         }
         if !(1..=MAX_NAME_SERVERS).contains(&name_servers.len()) {
@@ -94,7 +111,10 @@ impl AuthoritativeOptions {
 
 /// Whether `host` is in `zone`, or is a wildcard that covers the zone.
 pub fn is_in_zone(host: &GlobalHost, zone: &GlobalHost) -> bool {
-    let is_below = host.as_str().strip_suffix(zone.as_str()).is_some_and(|labels| labels.ends_with('.'));
+    let is_below = host
+        .as_str()
+        .strip_suffix(zone.as_str())
+        .is_some_and(|labels| labels.ends_with('.'));
     is_below || zone.patterns().any(|pattern| pattern == *host)
 }
 
@@ -108,14 +128,34 @@ mod tests {
     fn invalid_options_are_rejected() {
         let check = |zone: &str, name_servers: &[&str], ttl_seconds| {
             let name_servers = name_servers.iter().map(|name| parse(name)).collect();
-            let options = AuthoritativeOptions::new(vec![parse("127.0.0.1:0")], parse(zone), name_servers);
-            AuthoritativeOptions { ttl_seconds, ..options }.validate()
+            let options =
+                AuthoritativeOptions::new(vec![parse("127.0.0.1:0")], parse(zone), name_servers);
+            AuthoritativeOptions {
+                ttl_seconds,
+                ..options
+            }
+            .validate()
         };
         assert!(check("g.test", &["ns.test", "big.test"], 10).is_ok());
-        assert!(matches!(check("*.g.test", &["ns.test"], 10), Err(AuthoritativeError::Wildcard(_))));
-        assert!(matches!(check("g.test", &[], 10), Err(AuthoritativeError::NameServerCount(0))));
-        assert!(matches!(check("g.test", &["ns.g.test"], 10), Err(AuthoritativeError::NameServerInZone(_))));
-        assert!(matches!(check("g.test", &["g.test"], 10), Err(AuthoritativeError::NameServerInZone(_))));
-        assert!(matches!(check("g.test", &["ns.test"], 0), Err(AuthoritativeError::Ttl(0))));
+        assert!(matches!(
+            check("*.g.test", &["ns.test"], 10),
+            Err(AuthoritativeError::Wildcard(_))
+        ));
+        assert!(matches!(
+            check("g.test", &[], 10),
+            Err(AuthoritativeError::NameServerCount(0))
+        ));
+        assert!(matches!(
+            check("g.test", &["ns.g.test"], 10),
+            Err(AuthoritativeError::NameServerInZone(_))
+        ));
+        assert!(matches!(
+            check("g.test", &["g.test"], 10),
+            Err(AuthoritativeError::NameServerInZone(_))
+        ));
+        assert!(matches!(
+            check("g.test", &["ns.test"], 0),
+            Err(AuthoritativeError::Ttl(0))
+        ));
     }
 }

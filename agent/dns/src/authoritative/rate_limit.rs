@@ -38,7 +38,11 @@ impl RateLimiter {
     /// Zero means no limit.
     pub(super) fn new(per_second: u32) -> Self {
         let buckets = vec![Bucket::default(); if per_second == 0 { 0 } else { BUCKETS }];
-        Self { per_second, hasher: RandomState::new(), buckets }
+        Self {
+            per_second,
+            hasher: RandomState::new(),
+            buckets,
+        }
     }
 
     /// Counts a query. Above the limit, every second response slips.
@@ -47,8 +51,12 @@ impl RateLimiter {
             return Verdict::Drop;
         }
         let index = self.hasher.hash_one(prefix(client.ip())) % BUCKETS as u64;
-        let bucket = usize::try_from(index).ok().and_then(|index| self.buckets.get_mut(index));
-        let Some(bucket) = bucket else { return Verdict::Respond };
+        let bucket = usize::try_from(index)
+            .ok()
+            .and_then(|index| self.buckets.get_mut(index));
+        let Some(bucket) = bucket else {
+            return Verdict::Respond;
+        };
         if bucket.second != second {
             *bucket = Bucket { second, queries: 0 };
         }

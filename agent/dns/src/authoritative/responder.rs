@@ -18,13 +18,23 @@ pub(super) struct Responder {
 
 impl Responder {
     /// Handles one packet, and returns the response if there is one. Any input is safe.
-    pub(super) fn handle(&self, packet: &[u8], transport: Transport, verdict: Verdict) -> Option<Vec<u8>> {
+    pub(super) fn handle(
+        &self,
+        packet: &[u8],
+        transport: Transport,
+        verdict: Verdict,
+    ) -> Option<Vec<u8>> {
         let (outcome, response) = self.respond(packet, transport, verdict);
         self.metrics.count_query(outcome, transport);
         response
     }
 
-    fn respond(&self, packet: &[u8], transport: Transport, verdict: Verdict) -> (Outcome, Option<Vec<u8>>) {
+    fn respond(
+        &self,
+        packet: &[u8],
+        transport: Transport,
+        verdict: Verdict,
+    ) -> (Outcome, Option<Vec<u8>>) {
         if verdict == Verdict::Drop {
             return (Outcome::dropped, None);
         }
@@ -35,12 +45,17 @@ impl Responder {
             Err(InvalidPacket { response, .. }) => return (Outcome::malformed, response),
         };
         let (outcome, code, sections) = match question.unsupported() {
-            _ if verdict == Verdict::Slip => (Outcome::slipped, ResponseCode::NoError, Sections::default()),
+            _ if verdict == Verdict::Slip => {
+                (Outcome::slipped, ResponseCode::NoError, Sections::default())
+            }
             Some(code) => (Outcome::refused, code, Sections::default()),
             None => self.answer(&question),
         };
         let flags = Flags {
-            authoritative: !matches!(outcome, Outcome::refused | Outcome::servfail | Outcome::slipped),
+            authoritative: !matches!(
+                outcome,
+                Outcome::refused | Outcome::servfail | Outcome::slipped
+            ),
             recursion_available: false,
             truncated: outcome == Outcome::slipped,
             echoes_dnssec_ok: true,
@@ -50,17 +65,34 @@ impl Responder {
 
     fn answer(&self, question: &Question) -> (Outcome, ResponseCode, Sections) {
         let (hosts, query) = (self.table.load(), question.query());
-        let negative = || Sections { authorities: vec![self.zone.soa.clone()], ..Sections::default() };
-        match self.zone.look_up(hosts.as_deref(), query.name(), query.query_type()) {
+        let negative = || Sections {
+            authorities: vec![self.zone.soa.clone()],
+            ..Sections::default()
+        };
+        match self
+            .zone
+            .look_up(hosts.as_deref(), query.name(), query.query_type())
+        {
             Answer::Records(answers, cluster) => {
                 if let Some(cluster) = cluster {
                     self.metrics.count_answer(cluster);
                 }
-                (Outcome::answered, ResponseCode::NoError, Sections { answers, ..Sections::default() })
+                (
+                    Outcome::answered,
+                    ResponseCode::NoError,
+                    Sections {
+                        answers,
+                        ..Sections::default()
+                    },
+                )
             }
             Answer::NoData => (Outcome::no_data, ResponseCode::NoError, negative()),
             Answer::NxDomain => (Outcome::nxdomain, ResponseCode::NXDomain, negative()),
-            Answer::Unavailable => (Outcome::servfail, ResponseCode::ServFail, Sections::default()),
+            Answer::Unavailable => (
+                Outcome::servfail,
+                ResponseCode::ServFail,
+                Sections::default(),
+            ),
             Answer::Refused => (Outcome::refused, ResponseCode::Refused, Sections::default()),
         }
     }

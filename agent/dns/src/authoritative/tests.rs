@@ -23,22 +23,54 @@ fn options() -> AuthoritativeOptions {
 /// `addresses` has IP addresses or an alias, separated by spaces.
 fn target(share: u32, addresses: &str) -> HostTarget {
     let ingress = IngressHost {
-        addresses: addresses.split(' ').filter_map(|text| text.parse().ok()).collect(),
-        alias: addresses.split(' ').find(|text| text.starts_with("lb")).map(parse),
+        addresses: addresses
+            .split(' ')
+            .filter_map(|text| text.parse().ok())
+            .collect(),
+        alias: addresses
+            .split(' ')
+            .find(|text| text.starts_with("lb"))
+            .map(parse),
         is_ready: true,
     };
     let grant = Some(HostGrant::default());
-    HostTarget { cluster: parse("east"), ingress, grant, state: HostState::Healthy, share }
+    HostTarget {
+        cluster: parse("east"),
+        ingress,
+        grant,
+        state: HostState::Healthy,
+        share,
+    }
 }
 
 fn hosts() -> BTreeMap<GlobalHost, Vec<HostTarget>> {
-    let not_granted = || vec![HostTarget { grant: None, ..target(0, "192.0.2.66") }];
+    let not_granted = || {
+        vec![HostTarget {
+            grant: None,
+            ..target(0, "192.0.2.66")
+        }]
+    };
     let hosts = [
-        ("www.g.test", vec![target(1_000, "192.0.2.1 192.0.2.2"), target(0, "192.0.2.3 2001:db8::3")]),
-        ("dual.g.test", vec![target(999, "192.0.2.1"), target(1, "2001:db8::1")]),
+        (
+            "www.g.test",
+            vec![
+                target(1_000, "192.0.2.1 192.0.2.2"),
+                target(0, "192.0.2.3 2001:db8::3"),
+            ],
+        ),
+        (
+            "dual.g.test",
+            vec![target(999, "192.0.2.1"), target(1, "2001:db8::1")],
+        ),
         ("alias.g.test", vec![target(1_000, "lb.cloud.test")]),
-        ("both.g.test", vec![target(1_000, "192.0.2.4 lb.cloud.test")]),
-        ("mixed.g.test", vec![target(500, "lb.cloud.test"), target(500, "192.0.2.5")]),
+        (
+            "both.g.test",
+            vec![target(1_000, "192.0.2.4 lb.cloud.test")],
+        ),
+        (
+            "mixed.g.test",
+            vec![target(500, "lb.cloud.test"), target(500, "192.0.2.5")],
+        ),
         ("invalid.g.test", vec![target(1_000, "lb..test")]),
         ("api.eu.g.test", vec![target(1_000, "192.0.2.6")]),
         ("eu.g.test", not_granted()),
@@ -47,24 +79,40 @@ fn hosts() -> BTreeMap<GlobalHost, Vec<HostTarget>> {
         ("*.b.apps.g.test", vec![target(1_000, "192.0.2.8")]),
         ("excluded.apps.g.test", not_granted()),
         ("pending.apps.g.test", vec![target(0, "")]),
-        ("unpublished.g.test", [not_granted(), vec![target(0, "")]].concat()),
+        (
+            "unpublished.g.test",
+            [not_granted(), vec![target(0, "")]].concat(),
+        ),
         ("*.team.g.test", vec![target(0, "")]),
         ("a.b.team.g.test", vec![target(1_000, "192.0.2.9")]),
         ("www.other.test", vec![target(1_000, "192.0.2.10")]),
     ];
-    hosts.into_iter().map(|(host, targets)| (parse(host), targets)).collect()
+    hosts
+        .into_iter()
+        .map(|(host, targets)| (parse(host), targets))
+        .collect()
 }
 
-fn responder(options: &AuthoritativeOptions, hosts: BTreeMap<GlobalHost, Vec<HostTarget>>) -> Responder {
+fn responder(
+    options: &AuthoritativeOptions,
+    hosts: BTreeMap<GlobalHost, Vec<HostTarget>>,
+) -> Responder {
     let table = HostTable::default();
     table.set(hosts);
-    Responder { zone: Zone::new(options), table, metrics: AuthoritativeMetrics::default() }
+    Responder {
+        zone: Zone::new(options),
+        table,
+        metrics: AuthoritativeMetrics::default(),
+    }
 }
 
 fn question(name: &str, kind: RecordType) -> Message {
     let mut message = Message::new(4711, MessageType::Query, OpCode::Query);
     message.metadata.recursion_desired = true;
-    message.add_query(Query::query(Name::from_ascii(format!("{name}.")).unwrap(), kind));
+    message.add_query(Query::query(
+        Name::from_ascii(format!("{name}.")).unwrap(),
+        kind,
+    ));
     message
 }
 
@@ -75,16 +123,34 @@ fn exchange(responder: &Responder, query: &Message, transport: Transport) -> Mes
 
 /// The data of the records, or the kind of a response without records. Checks the flags and the SOA record.
 fn summary(response: &Message) -> String {
-    let is_authoritative = matches!(response.response_code, ResponseCode::NoError | ResponseCode::NXDomain);
-    assert_eq!((response.authoritative, response.recursion_available), (is_authoritative, false));
-    let authorities = Vec::from_iter(response.authorities.iter().map(|it| (it.record_type(), it.ttl)));
+    let is_authoritative = matches!(
+        response.response_code,
+        ResponseCode::NoError | ResponseCode::NXDomain
+    );
+    assert_eq!(
+        (response.authoritative, response.recursion_available),
+        (is_authoritative, false)
+    );
+    let authorities = Vec::from_iter(
+        response
+            .authorities
+            .iter()
+            .map(|it| (it.record_type(), it.ttl)),
+    );
     let is_negative = is_authoritative && response.answers.is_empty();
-    assert_eq!(authorities, Vec::from_iter(is_negative.then_some((RecordType::SOA, 10))));
+    assert_eq!(
+        authorities,
+        Vec::from_iter(is_negative.then_some((RecordType::SOA, 10)))
+    );
     match response.response_code {
         ResponseCode::NoError if is_negative => "NoData".to_owned(),
-        ResponseCode::NoError => {
-            Vec::from_iter(response.answers.iter().map(|it| it.data.to_string().trim().to_owned())).join(" ")
-        }
+        ResponseCode::NoError => Vec::from_iter(
+            response
+                .answers
+                .iter()
+                .map(|it| it.data.to_string().trim().to_owned()),
+        )
+        .join(" "),
         code => format!("{code:?}"),
     }
 }
@@ -98,7 +164,11 @@ fn questions_get_their_answers() {
     use RecordType::{A, AAAA, ANY, AXFR, HTTPS, IXFR, NS, SOA, TXT};
     let responder = responder(&options(), hosts());
     for (name, kind, expected) in [
-        ("g.test", SOA, "ns-east.test. hostmaster.g.test. 1 7200 1800 86400 10"),
+        (
+            "g.test",
+            SOA,
+            "ns-east.test. hostmaster.g.test. 1 7200 1800 86400 10",
+        ),
         ("G.test", NS, "ns-east.test. ns-west.test."),
         ("g.test", A, "NoData"),
         ("g.test", AXFR, "Refused"),
@@ -143,11 +213,27 @@ fn questions_get_their_answers() {
 #[test]
 fn apex_has_addresses_but_no_alias() {
     let ask_apex = |host: &str, targets| {
-        ask(&responder(&options(), [(parse(host), targets)].into()), "g.test", RecordType::A)
+        ask(
+            &responder(&options(), [(parse(host), targets)].into()),
+            "g.test",
+            RecordType::A,
+        )
     };
-    assert_eq!(ask_apex("g.test", vec![target(999, "lb.test"), target(1, "192.0.2.1")]), "192.0.2.1");
-    assert_eq!(ask_apex("*.test", vec![target(1_000, "192.0.2.1")]), "192.0.2.1");
-    assert_eq!(ask_apex("g.test", vec![target(1_000, "lb.test")]), "ServFail");
+    assert_eq!(
+        ask_apex(
+            "g.test",
+            vec![target(999, "lb.test"), target(1, "192.0.2.1")]
+        ),
+        "192.0.2.1"
+    );
+    assert_eq!(
+        ask_apex("*.test", vec![target(1_000, "192.0.2.1")]),
+        "192.0.2.1"
+    );
+    assert_eq!(
+        ask_apex("g.test", vec![target(1_000, "lb.test")]),
+        "ServFail"
+    );
 }
 
 #[test]
@@ -158,11 +244,20 @@ fn response_keeps_case_and_edns() {
     query.edns.insert(Edns::new()).set_dnssec_ok(true);
     let response = exchange(&responder, &query, Transport::Udp);
     assert_eq!(response.queries[0].name().to_ascii(), "wWw.G.tEsT.");
-    assert_eq!((response.answers[0].name.to_ascii().as_str(), response.answers[0].ttl), ("wWw.G.tEsT.", 10));
+    assert_eq!(
+        (
+            response.answers[0].name.to_ascii().as_str(),
+            response.answers[0].ttl
+        ),
+        ("wWw.G.tEsT.", 10)
+    );
     assert!(response.edns.unwrap().flags().dnssec_ok);
     query.edns.insert(Edns::new()).set_version(1);
     // BADVERS and BADSIG have the same number.
-    assert_eq!(u16::from(exchange(&responder, &query, Transport::Udp).response_code), 16);
+    assert_eq!(
+        u16::from(exchange(&responder, &query, Transport::Udp).response_code),
+        16
+    );
 }
 
 #[test]
@@ -170,19 +265,38 @@ fn other_classes_and_operations_are_rejected() {
     let responder = responder(&options(), hosts());
     let mut query = question("www.g.test", RecordType::A);
     query.queries[0].set_query_class(DNSClass::CH);
-    assert_eq!(summary(&exchange(&responder, &query, Transport::Udp)), "Refused");
+    assert_eq!(
+        summary(&exchange(&responder, &query, Transport::Udp)),
+        "Refused"
+    );
     query.metadata.op_code = OpCode::Update;
-    assert_eq!(summary(&exchange(&responder, &query, Transport::Udp)), "NotImp");
+    assert_eq!(
+        summary(&exchange(&responder, &query, Transport::Udp)),
+        "NotImp"
+    );
 }
 
 #[test]
 fn large_response_is_truncated_only_over_udp() {
-    let name_servers = (0..13).map(|n| parse(&format!("{}{n}.test", "n".repeat(60)))).collect();
-    let responder = responder(&AuthoritativeOptions { name_servers, ..options() }, hosts());
+    let name_servers = (0..13)
+        .map(|n| parse(&format!("{}{n}.test", "n".repeat(60))))
+        .collect();
+    let responder = responder(
+        &AuthoritativeOptions {
+            name_servers,
+            ..options()
+        },
+        hosts(),
+    );
     let query = question("g.test", RecordType::NS);
-    let packet = responder.handle(&query.to_vec().unwrap(), Transport::Udp, Verdict::Respond).unwrap();
+    let packet = responder
+        .handle(&query.to_vec().unwrap(), Transport::Udp, Verdict::Respond)
+        .unwrap();
     assert!(packet.len() <= 512 && Message::from_vec(&packet).unwrap().truncation);
-    assert_eq!(exchange(&responder, &query, Transport::Tcp).answers.len(), 13);
+    assert_eq!(
+        exchange(&responder, &query, Transport::Tcp).answers.len(),
+        13
+    );
 }
 
 proptest! {
@@ -212,14 +326,17 @@ proptest! {
 }
 
 fn packets() -> impl Strategy<Value = Vec<u8>> {
-    let changed =
-        (vec(any::<(prop::sample::Index, u8)>(), 0..4), any::<bool>()).prop_map(|(changes, has_edns)| {
+    let changed = (vec(any::<(prop::sample::Index, u8)>(), 0..4), any::<bool>()).prop_map(
+        |(changes, has_edns)| {
             let mut query = question("x.y.apps.g.test", RecordType::A);
             query.edns = has_edns.then(Edns::new);
             let mut packet = query.to_vec().unwrap();
-            changes.into_iter().for_each(|(index, byte)| *index.get_mut(&mut packet) = byte);
+            changes
+                .into_iter()
+                .for_each(|(index, byte)| *index.get_mut(&mut packet) = byte);
             packet
-        });
+        },
+    );
     prop_oneof![1 => vec(any::<u8>(), 0..600), 4 => changed]
 }
 

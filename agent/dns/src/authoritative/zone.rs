@@ -46,13 +46,20 @@ impl Zone {
         let to_name = |host: &GlobalHost| record::name(&format!("{host}."));
         let apex = to_name(&options.zone);
         // Sorted, so that all clusters have the same SOA record.
-        let names = Vec::from_iter(BTreeSet::from_iter(&options.name_servers).into_iter().map(to_name));
+        let names = Vec::from_iter(
+            BTreeSet::from_iter(&options.name_servers)
+                .into_iter()
+                .map(to_name),
+        );
         let primary = names.first().unwrap_or(&apex).clone();
-        let contact = apex.prepend_label("hostmaster").unwrap_or_else(|_| apex.clone());
+        let contact = apex
+            .prepend_label("hostmaster")
+            .unwrap_or_else(|_| apex.clone());
         let negative_ttl = options.ttl_seconds.min(MAX_NEGATIVE_TTL_SECONDS);
         // The serial is constant: zone transfers are refused.
         let soa = SOA::new(primary, contact, 1, 7_200, 1_800, 86_400, negative_ttl);
-        let to_record = |name| Record::from_rdata(apex.clone(), NS_TTL_SECONDS, RData::NS(NS(name)));
+        let to_record =
+            |name| Record::from_rdata(apex.clone(), NS_TTL_SECONDS, RData::NS(NS(name)));
         Self {
             name_servers: names.into_iter().map(to_record).collect(),
             soa: Record::from_rdata(apex.clone(), negative_ttl, RData::SOA(soa)),
@@ -62,20 +69,31 @@ impl Zone {
     }
 
     /// `hosts` is absent before the first table.
-    pub(super) fn look_up<'a>(&self, hosts: Option<&'a Hosts>, name: &Name, kind: RecordType) -> Answer<'a> {
+    pub(super) fn look_up<'a>(
+        &self,
+        hosts: Option<&'a Hosts>,
+        name: &Name,
+        kind: RecordType,
+    ) -> Answer<'a> {
         if !self.apex.zone_of(name) {
             return Answer::Refused;
         }
-        let Some(hosts) = hosts else { return Answer::Unavailable };
+        let Some(hosts) = hosts else {
+            return Answer::Unavailable;
+        };
         if *name == self.apex {
             match kind {
-                RecordType::SOA | RecordType::ANY => return Answer::Records(vec![self.soa.clone()], None),
+                RecordType::SOA | RecordType::ANY => {
+                    return Answer::Records(vec![self.soa.clone()], None);
+                }
                 RecordType::NS => return Answer::Records(self.name_servers.clone(), None),
                 RecordType::A | RecordType::AAAA => {}
                 _ => return Answer::NoData,
             }
         }
-        let Some(key) = to_host(name) else { return Answer::NxDomain };
+        let Some(key) = to_host(name) else {
+            return Answer::NxDomain;
+        };
         // NXDOMAIN would tell a resolver that minimizes names that nothing exists below this one (RFC 8020).
         let is_ancestor = hosts.ancestors.contains(&key);
         match key.find_in(&hosts.entries) {
@@ -101,23 +119,38 @@ impl Zone {
             return Answer::Unavailable;
         }
         // Resolvers use a cached CNAME for all types, so a query for another type must not replace the addresses of other clusters.
-        let allows_alias = !is_apex && (has_only_aliases || matches!(kind, RecordType::A | RecordType::AAAA));
+        let allows_alias =
+            !is_apex && (has_only_aliases || matches!(kind, RecordType::A | RecordType::AAAA));
         let is_usable = |target: &Target| match target.alias {
             Some(_) => allows_alias,
             None => target.addresses.iter().any(|address| is_asked(&address)),
         };
         match host.select(kind, is_usable) {
-            Some(Target { cluster, alias: Some(alias), .. }) => {
-                Answer::Records(vec![record(RData::CNAME(CNAME(alias.clone())))], Some(cluster))
-            }
-            Some(Target { cluster, addresses, .. }) => {
-                let records = addresses.iter().filter(is_asked).map(|address| record(RData::from(*address)));
+            Some(Target {
+                cluster,
+                alias: Some(alias),
+                ..
+            }) => Answer::Records(
+                vec![record(RData::CNAME(CNAME(alias.clone())))],
+                Some(cluster),
+            ),
+            Some(Target {
+                cluster, addresses, ..
+            }) => {
+                let records = addresses
+                    .iter()
+                    .filter(is_asked)
+                    .map(|address| record(RData::from(*address)));
                 Answer::Records(records.collect(), Some(cluster))
             }
             // RFC 8482, section 4.2.
-            None if kind == RecordType::ANY => {
-                Answer::Records(vec![record(RData::HINFO(HINFO::new("RFC8482".into(), String::new())))], None)
-            }
+            None if kind == RecordType::ANY => Answer::Records(
+                vec![record(RData::HINFO(HINFO::new(
+                    "RFC8482".into(),
+                    String::new(),
+                )))],
+                None,
+            ),
             None => Answer::NoData,
         }
     }

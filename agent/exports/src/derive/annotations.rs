@@ -45,16 +45,19 @@ pub(super) fn parse(
 ) -> Result<ExportOptions, InvalidExport> {
     check_places(export, service)?;
     let annotations = &export.annotations;
-    let unknown =
-        |key: &&String| key.starts_with(PREFIX) && !KNOWN.contains(&key.as_str()) && *key != CAPACITY;
+    let unknown = |key: &&String| {
+        key.starts_with(PREFIX) && !KNOWN.contains(&key.as_str()) && *key != CAPACITY
+    };
     if let Some(other) = annotations.keys().find(unknown) {
         let problem = format!("unknown annotation; use {}, {CAPACITY}", KNOWN.join(", "));
         return Err(invalid_annotation(&shorten(other), problem));
     }
     let mtls = mtls(annotations, facts)?;
     let proxy_protocol = proxy_protocol(annotations.get(PROXY_PROTOCOL), &mtls)?;
-    let labels =
-        annotations.get(ENDPOINT_LABELS).map(|text| parse_list(ENDPOINT_LABELS, text)).transpose()?;
+    let labels = annotations
+        .get(ENDPOINT_LABELS)
+        .map(|text| parse_list(ENDPOINT_LABELS, text))
+        .transpose()?;
     Ok(ExportOptions {
         scope: scope(annotations.get(SCOPE))?,
         mtls,
@@ -74,18 +77,28 @@ pub(super) fn capacity(
 ) -> Result<Option<Rate>, String> {
     let ignored = |cause: &str| format!("{CAPACITY} has no effect: {cause}");
     let Some(text) = export.annotations.get(CAPACITY) else {
-        let mut of_service = [&service.metadata.annotations, &service.metadata.labels].into_iter().flatten();
-        if export.own_labels.contains(CAPACITY) || of_service.any(|entries| entries.contains_key(CAPACITY)) {
+        let mut of_service = [&service.metadata.annotations, &service.metadata.labels]
+            .into_iter()
+            .flatten();
+        if export.own_labels.contains(CAPACITY)
+            || of_service.any(|entries| entries.contains_key(CAPACITY))
+        {
             return Err(ignored("it must be an annotation of the ServiceExport"));
         }
         return Ok(None);
     };
-    let rate = text.parse().map_err(|error| ignored(&format!("{:?} is invalid, {error}", shorten(text))))?;
+    let rate = text
+        .parse()
+        .map_err(|error| ignored(&format!("{:?} is invalid, {error}", shorten(text))))?;
     if derived.kind == ExportKind::Headless {
-        return Err(ignored("the clients of a headless service select its endpoints themselves"));
+        return Err(ignored(
+            "the clients of a headless service select its endpoints themselves",
+        ));
     }
     if derived.session_affinity.is_client_ip() {
-        return Err(ignored("with sessionAffinity ClientIP, clients keep their endpoints"));
+        return Err(ignored(
+            "with sessionAffinity ClientIP, clients keep their endpoints",
+        ));
     }
     Ok(Some(rate))
 }
@@ -93,51 +106,86 @@ pub(super) fn capacity(
 /// Rejects settings in places where they have no effect.
 fn check_places(export: &ServiceExport, service: &Service) -> Result<(), InvalidExport> {
     if let Some(label) = KNOWN.iter().find(|name| export.own_labels.contains(**name)) {
-        return Err(invalid_field(format!("metadata.labels[{label}]"), "must be an annotation"));
+        return Err(invalid_field(
+            format!("metadata.labels[{label}]"),
+            "must be an annotation",
+        ));
     }
     let metadata = &service.metadata;
-    for (kind, entries) in [("annotations", &metadata.annotations), ("labels", &metadata.labels)] {
+    for (kind, entries) in [
+        ("annotations", &metadata.annotations),
+        ("labels", &metadata.labels),
+    ] {
         let entries = entries.iter().flatten();
-        if let Some((name, _)) = entries.into_iter().find(|(name, _)| KNOWN.contains(&name.as_str())) {
+        if let Some((name, _)) = entries
+            .into_iter()
+            .find(|(name, _)| KNOWN.contains(&name.as_str()))
+        {
             let field = format!("Service: metadata.{kind}[{name}]");
-            return Err(invalid_field(field, "must be an annotation of the ServiceExport"));
+            return Err(invalid_field(
+                field,
+                "must be an annotation of the ServiceExport",
+            ));
         }
     }
     Ok(())
 }
 
 fn scope(value: Option<&String>) -> Result<ExportScope, InvalidExport> {
-    let Some(text) = value else { return Ok(ExportScope::All) };
+    let Some(text) = value else {
+        return Ok(ExportScope::All);
+    };
     let mut clusters = BTreeSet::new();
     for name in parse_list(SCOPE, text)? {
         clusters.insert(
-            name.to_lowercase().parse::<ClusterId>().map_err(|problem| invalid_annotation(SCOPE, problem))?,
+            name.to_lowercase()
+                .parse::<ClusterId>()
+                .map_err(|problem| invalid_annotation(SCOPE, problem))?,
         );
     }
     Ok(ExportScope::Clusters(clusters))
 }
 
-fn mtls(annotations: &BTreeMap<String, String>, facts: &ClusterFacts) -> Result<MtlsMode, InvalidExport> {
+fn mtls(
+    annotations: &BTreeMap<String, String>,
+    facts: &ClusterFacts,
+) -> Result<MtlsMode, InvalidExport> {
     let identities = annotations.get(IDENTITIES);
-    match annotations.get(MTLS).map(|mode| mode.trim().to_lowercase()).as_deref() {
-        None | Some("gateway") if identities.is_some() => {
-            Err(invalid_annotation(IDENTITIES, format!("requires {MTLS}: EndToEnd")))
-        }
+    match annotations
+        .get(MTLS)
+        .map(|mode| mode.trim().to_lowercase())
+        .as_deref()
+    {
+        None | Some("gateway") if identities.is_some() => Err(invalid_annotation(
+            IDENTITIES,
+            format!("requires {MTLS}: EndToEnd"),
+        )),
         None | Some("gateway") => Ok(MtlsMode::Gateway),
-        Some("endtoend") => Ok(MtlsMode::EndToEnd { identities: parse_identities(identities, facts)? }),
-        Some(other) => {
-            Err(invalid_annotation(MTLS, format!("{:?} is neither Gateway nor EndToEnd", shorten(other))))
-        }
+        Some("endtoend") => Ok(MtlsMode::EndToEnd {
+            identities: parse_identities(identities, facts)?,
+        }),
+        Some(other) => Err(invalid_annotation(
+            MTLS,
+            format!("{:?} is neither Gateway nor EndToEnd", shorten(other)),
+        )),
     }
 }
 
 fn proxy_protocol(value: Option<&String>, mtls: &MtlsMode) -> Result<bool, InvalidExport> {
-    let Some(version) = value else { return Ok(false) };
+    let Some(version) = value else {
+        return Ok(false);
+    };
     if !version.trim().eq_ignore_ascii_case("v2") {
-        return Err(invalid_annotation(PROXY_PROTOCOL, format!("{:?} is not v2", shorten(version))));
+        return Err(invalid_annotation(
+            PROXY_PROTOCOL,
+            format!("{:?} is not v2", shorten(version)),
+        ));
     }
     if mtls.is_end_to_end() {
-        return Err(invalid_annotation(PROXY_PROTOCOL, format!("requires {MTLS}: Gateway")));
+        return Err(invalid_annotation(
+            PROXY_PROTOCOL,
+            format!("requires {MTLS}: Gateway"),
+        ));
     }
     Ok(true)
 }
@@ -147,14 +195,19 @@ fn parse_identities(
     value: Option<&String>,
     facts: &ClusterFacts,
 ) -> Result<BTreeSet<SpiffeId>, InvalidExport> {
-    let Some(text) = value else { return Ok(BTreeSet::new()) };
+    let Some(text) = value else {
+        return Ok(BTreeSet::new());
+    };
     let mut identities = BTreeSet::new();
     for name in parse_list(IDENTITIES, text)? {
-        let id: SpiffeId = name
-            .parse()
-            .map_err(|problem| invalid_annotation(IDENTITIES, format!("{:?}: {problem}", shorten(name))))?;
+        let id: SpiffeId = name.parse().map_err(|problem| {
+            invalid_annotation(IDENTITIES, format!("{:?}: {problem}", shorten(name)))
+        })?;
         if id.trust_domain() != &facts.trust_domain {
-            let problem = format!("{id} is not in this cluster's trust domain {}", facts.trust_domain);
+            let problem = format!(
+                "{id} is not in this cluster's trust domain {}",
+                facts.trust_domain
+            );
             return Err(invalid_annotation(IDENTITIES, problem));
         }
         identities.insert(id);
@@ -166,7 +219,10 @@ fn parse_identities(
 fn parse_list<'a>(annotation: &str, text: &'a str) -> Result<Vec<&'a str>, InvalidExport> {
     let names: Vec<&str> = text.split(',').map(str::trim).take(MAX_NAMES + 1).collect();
     if names.len() > MAX_NAMES {
-        return Err(invalid_annotation(annotation, format!("has more than {MAX_NAMES} entries")));
+        return Err(invalid_annotation(
+            annotation,
+            format!("has more than {MAX_NAMES} entries"),
+        ));
     }
     if names.iter().any(|name| name.is_empty()) {
         let problem = "has an empty entry; remove the annotation to use the default";

@@ -18,8 +18,10 @@ pub(super) fn session_affinity(spec: &ServiceSpec) -> Result<SessionAffinity, In
     match spec.session_affinity.as_deref() {
         None | Some("" | "None") => Ok(SessionAffinity::None),
         Some("ClientIP") => {
-            let given =
-                spec.session_affinity_config.as_ref().and_then(|c| c.client_ip.as_ref()?.timeout_seconds);
+            let given = spec
+                .session_affinity_config
+                .as_ref()
+                .and_then(|c| c.client_ip.as_ref()?.timeout_seconds);
             let seconds = given.unwrap_or(DEFAULT_AFFINITY_SECONDS);
             match u32::try_from(seconds) {
                 Ok(timeout_seconds) if (1..=MAX_AFFINITY_SECONDS).contains(&seconds) => {
@@ -38,7 +40,9 @@ pub(super) fn session_affinity(spec: &ServiceSpec) -> Result<SessionAffinity, In
     }
 }
 
-pub(super) fn internal_traffic_policy(spec: &ServiceSpec) -> Result<InternalTrafficPolicy, InvalidExport> {
+pub(super) fn internal_traffic_policy(
+    spec: &ServiceSpec,
+) -> Result<InternalTrafficPolicy, InvalidExport> {
     match spec.internal_traffic_policy.as_deref() {
         None | Some("" | "Cluster") => Ok(InternalTrafficPolicy::Cluster),
         Some("Local") => Ok(InternalTrafficPolicy::Local),
@@ -51,7 +55,11 @@ pub(super) fn internal_traffic_policy(spec: &ServiceSpec) -> Result<InternalTraf
 
 /// Any value is passed on, since Kubernetes may add more.
 pub(super) fn traffic_distribution(spec: &ServiceSpec) -> Result<Option<String>, InvalidExport> {
-    let Some(text) = spec.traffic_distribution.as_deref().filter(|text| !text.is_empty()) else {
+    let Some(text) = spec
+        .traffic_distribution
+        .as_deref()
+        .filter(|text| !text.is_empty())
+    else {
         return Ok(None);
     };
     if text.len() > MAX_TRAFFIC_DISTRIBUTION || !text.chars().all(|c| c.is_ascii_graphic()) {

@@ -49,7 +49,11 @@ pub(super) struct ExportObjects {
 impl LocalViewBuilder {
     /// A builder with an empty cache.
     pub fn new(facts: ClusterFacts) -> Self {
-        Self { drained: DrainedZones::default(), facts, derived: BTreeMap::new() }
+        Self {
+            drained: DrainedZones::default(),
+            facts,
+            derived: BTreeMap::new(),
+        }
     }
 
     /// Derives the view from `objects`. `now` is the clusterset's time.
@@ -66,8 +70,13 @@ impl LocalViewBuilder {
                 Ok(export) => drop(view.exports.insert(id.clone(), Arc::clone(export))),
                 Err(reason) => drop(view.invalid.insert(id.clone(), reason.clone())),
             }
-            for pod in derived.pods.iter().filter(|pod| !objects.exports.contains_key(&pod.export.service)) {
-                view.exports.insert(pod.export.service.clone(), Arc::clone(pod));
+            for pod in derived
+                .pods
+                .iter()
+                .filter(|pod| !objects.exports.contains_key(&pod.export.service))
+            {
+                view.exports
+                    .insert(pod.export.service.clone(), Arc::clone(pod));
             }
             if let Some(error) = &derived.error {
                 view.invalid.insert(id.clone(), error.clone());
@@ -90,21 +99,47 @@ impl LocalViewBuilder {
         let last_options = before.as_ref().and_then(|before| before.options.clone());
         let derived = derive_export(id, &objects, &self.facts, last_options.as_ref());
         let (mut result, pods, options, error, warning) = match derived {
-            Ok(DerivedExport { export, pods, options, error, warning }) => {
-                (Ok(export), pods.into_iter().map(Arc::new).collect(), Some(options), error, warning)
-            }
+            Ok(DerivedExport {
+                export,
+                pods,
+                options,
+                error,
+                warning,
+            }) => (
+                Ok(export),
+                pods.into_iter().map(Arc::new).collect(),
+                Some(options),
+                error,
+                warning,
+            ),
             Err(reason) => (Err(reason), Vec::new(), last_options, None, None),
         };
-        if let (Ok(LocalExport { export, .. }), Some(CachedExport { result: Ok(before), .. })) =
-            (&mut result, &before)
+        if let (
+            Ok(LocalExport { export, .. }),
+            Some(CachedExport {
+                result: Ok(before), ..
+            }),
+        ) = (&mut result, &before)
         {
             let (before, ready) = (&before.export, export.ready());
-            Arc::make_mut(export).recovery = before.recovery.observe_endpoints(before.ready(), ready, now);
+            Arc::make_mut(export).recovery =
+                before
+                    .recovery
+                    .observe_endpoints(before.ready(), ready, now);
         }
         let result = result.map(Arc::new);
         // An irrelevant change of an object keeps the old pointer.
-        let unchanged = before.map(|derived| derived.result).filter(|before| *before == result);
-        CachedExport { objects, result: unchanged.unwrap_or(result), pods, options, error, warning }
+        let unchanged = before
+            .map(|derived| derived.result)
+            .filter(|before| *before == result);
+        CachedExport {
+            objects,
+            result: unchanged.unwrap_or(result),
+            pods,
+            options,
+            error,
+            warning,
+        }
     }
 }
 
@@ -126,7 +161,13 @@ impl ExportObjects {
     }
 
     fn same_pointers(&self, other: &Self) -> bool {
-        let Self { export, namespace_exists, service, slices, drained } = self;
+        let Self {
+            export,
+            namespace_exists,
+            service,
+            slices,
+            drained,
+        } = self;
         Arc::ptr_eq(export, &other.export)
             && *namespace_exists == other.namespace_exists
             && same_pointer(service.as_ref(), other.service.as_ref())

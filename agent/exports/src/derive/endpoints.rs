@@ -69,7 +69,10 @@ pub(super) fn parse(
     let mut endpoints: BTreeMap<EndpointKey, Found> = BTreeMap::new();
     let mut unused = None;
     for (name, slice) in slices.into_iter().flatten() {
-        let has_endpoints = slice.endpoints.as_ref().is_some_and(|endpoints| !endpoints.is_empty());
+        let has_endpoints = slice
+            .endpoints
+            .as_ref()
+            .is_some_and(|endpoints| !endpoints.is_empty());
         let mut skip = |reason: &str| {
             if has_endpoints {
                 unused = Some(format!("EndpointSlice {name} {reason}"));
@@ -94,36 +97,60 @@ pub(super) fn parse(
                 _ => EndpointState::NotReady,
             };
             let key = (endpoint.address, matched.clone());
-            let found = endpoints.entry(key).or_insert_with(|| Found { pod: pod_of(given), endpoint, state });
+            let found = endpoints.entry(key).or_insert_with(|| Found {
+                pod: pod_of(given),
+                endpoint,
+                state,
+            });
             found.state = found.state.min(state);
         }
         if endpoints.len() > MAX_ENDPOINTS {
-            return Err(invalid_field("EndpointSlices", format!("more than {MAX_ENDPOINTS} endpoints")));
+            return Err(invalid_field(
+                "EndpointSlices",
+                format!("more than {MAX_ENDPOINTS} endpoints"),
+            ));
         }
     }
     let withheld = withhold(&mut endpoints, drained);
-    let has_ready = endpoints.values().any(|found| found.state == EndpointState::Ready);
+    let has_ready = endpoints
+        .values()
+        .any(|found| found.state == EndpointState::Ready);
     let serving = if usable == Usable::ReadyOrServing && !has_ready {
         EndpointState::Terminating
     } else {
         EndpointState::Ready
     };
-    endpoints.values_mut().for_each(|found| found.endpoint.ready = found.state == serving);
+    endpoints
+        .values_mut()
+        .for_each(|found| found.endpoint.ready = found.state == serving);
     let unused = if endpoints.is_empty() { unused } else { None };
-    Ok(ServiceEndpoints { withheld, unused, ..summarize(endpoints, protocol)? })
+    Ok(ServiceEndpoints {
+        withheld,
+        unused,
+        ..summarize(endpoints, protocol)?
+    })
 }
 
 /// Marks the endpoints that drains take out as not ready, and returns their addresses.
-fn withhold(endpoints: &mut BTreeMap<EndpointKey, Found>, drained: &DrainedZones) -> BTreeSet<IpAddr> {
+fn withhold(
+    endpoints: &mut BTreeMap<EndpointKey, Found>,
+    drained: &DrainedZones,
+) -> BTreeSet<IpAddr> {
     let mut withheld = BTreeSet::new();
     for zone in drained.zones() {
         // Terminating endpoints serve if no endpoint is ready, so they are drained in the same way.
         for state in [EndpointState::Ready, EndpointState::Terminating] {
-            let is_affected = |it: &&mut Found| it.state == state && it.endpoint.zone.as_ref() == Some(zone);
+            let is_affected =
+                |it: &&mut Found| it.state == state && it.endpoint.zone.as_ref() == Some(zone);
             let affected: Vec<&mut Found> = endpoints.values_mut().filter(is_affected).collect();
-            let remaining =
-                drained.remaining(zone, affected.iter().map(|it| EndpointId::of(&it.pod)).collect());
-            for found in affected.into_iter().filter(|it| !remaining.contains(&EndpointId::of(&it.pod))) {
+            let remaining = drained.remaining(
+                zone,
+                affected.iter().map(|it| EndpointId::of(&it.pod)).collect(),
+            );
+            for found in affected
+                .into_iter()
+                .filter(|it| !remaining.contains(&EndpointId::of(&it.pod)))
+            {
                 found.state = EndpointState::NotReady;
                 withheld.insert(found.endpoint.address);
             }
@@ -140,12 +167,26 @@ fn summarize(
     // A dual-stack pod has an endpoint for each IP family, and counts once.
     let mut pods: BTreeMap<(Option<Zone>, String), bool> = BTreeMap::new();
     let mut endpoints = BTreeSet::new();
-    for ((address, ports), Found { endpoint, pod, state }) in by_key {
+    for (
+        (address, ports),
+        Found {
+            endpoint,
+            pod,
+            state,
+        },
+    ) in by_key
+    {
         let id = EndpointId::of(&pod);
         *pods.entry((endpoint.zone.clone(), pod)).or_default() |= endpoint.ready;
-        for MatchedPort { port, target, .. } in ports.into_iter().filter(|m| m.protocol == protocol) {
+        for MatchedPort { port, target, .. } in ports.into_iter().filter(|m| m.protocol == protocol)
+        {
             let address = SocketAddr::new(address, target.get());
-            let Endpoint { ready, zone, hostname, .. } = endpoint.clone();
+            let Endpoint {
+                ready,
+                zone,
+                hostname,
+                ..
+            } = endpoint.clone();
             let backend = backends.entry((port, address)).or_insert(LocalEndpoint {
                 port,
                 address,
@@ -166,7 +207,10 @@ fn summarize(
         *total += 1;
     }
     if localities.len() > MAX_LOCALITIES {
-        return Err(invalid_field("EndpointSlices", format!("more than {MAX_LOCALITIES} zones")));
+        return Err(invalid_field(
+            "EndpointSlices",
+            format!("more than {MAX_LOCALITIES} zones"),
+        ));
     }
     Ok(ServiceEndpoints {
         backends: backends.into_values().collect(),
@@ -190,16 +234,26 @@ fn matched_ports(
     for (index, port) in slice.ports.iter().flatten().enumerate() {
         let path = |leaf: &str| format!("EndpointSlice {name}: ports[{index}].{leaf}");
         let Some(number) = port.port else { continue };
-        let number = u16::try_from(number).ok().and_then(NonZeroU16::new).ok_or_else(|| {
-            invalid_field(path("port"), format!("{number} is not a port number from 1 to 65535"))
-        })?;
+        let number = u16::try_from(number)
+            .ok()
+            .and_then(NonZeroU16::new)
+            .ok_or_else(|| {
+                invalid_field(
+                    path("port"),
+                    format!("{number} is not a port number from 1 to 65535"),
+                )
+            })?;
         let protocol = ports::protocol(port.protocol.as_deref())
             .map_err(|problem| invalid_field(path("protocol"), problem))?;
         let own = port.name.as_deref().filter(|text| !text.is_empty());
         for service_port in service_ports {
             let wanted = service_port.name.as_ref().map(PortName::as_str);
             if wanted == own && service_port.protocol == protocol {
-                matched.insert(MatchedPort { protocol, port: service_port.port, target: number });
+                matched.insert(MatchedPort {
+                    protocol,
+                    port: service_port.port,
+                    target: number,
+                });
             }
         }
     }
@@ -208,8 +262,12 @@ fn matched_ports(
 
 /// A name that is the same for all endpoints of a pod; without a reference to the pod, the address.
 fn pod_of(given: &KubeEndpoint) -> String {
-    let pod = given.target_ref.as_ref().and_then(|pod| pod.uid.clone().or_else(|| pod.name.clone()));
-    pod.or_else(|| given.addresses.first().cloned()).unwrap_or_default()
+    let pod = given
+        .target_ref
+        .as_ref()
+        .and_then(|pod| pod.uid.clone().or_else(|| pod.name.clone()));
+    pod.or_else(|| given.addresses.first().cloned())
+        .unwrap_or_default()
 }
 
 fn parse_endpoint(
@@ -220,19 +278,42 @@ fn parse_endpoint(
 ) -> Result<Endpoint, InvalidExport> {
     let path = |leaf: &str| format!("EndpointSlice {slice}: endpoints[{index}].{leaf}");
     // All addresses of an endpoint belong to the same pod; clients use the first (discovery/v1 Endpoint).
-    let text = given.addresses.first().ok_or_else(|| invalid_field(path("addresses"), "has no address"))?;
+    let text = given
+        .addresses
+        .first()
+        .ok_or_else(|| invalid_field(path("addresses"), "has no address"))?;
     let address: IpAddr = text.parse().map_err(|_| {
-        invalid_field(path("addresses[0]"), format!("{:?} is not an IP address", shorten(text)))
+        invalid_field(
+            path("addresses[0]"),
+            format!("{:?} is not an IP address", shorten(text)),
+        )
     })?;
     let zone = match given.zone.as_deref() {
         None | Some("") => default_zone.cloned(),
-        Some(zone) => Some(zone.parse().map_err(|error| invalid_field(path("zone"), error))?),
+        Some(zone) => Some(
+            zone.parse()
+                .map_err(|error| invalid_field(path("zone"), error))?,
+        ),
     };
     let hostname = match given.hostname.as_deref() {
         None | Some("") => None,
-        Some(hostname) => Some(hostname.parse().map_err(|error| invalid_field(path("hostname"), error))?),
+        Some(hostname) => Some(
+            hostname
+                .parse()
+                .map_err(|error| invalid_field(path("hostname"), error))?,
+        ),
     };
     // "A nil value should be interpreted as true" (discovery/v1 EndpointConditions).
-    let ready = given.conditions.as_ref().and_then(|c| c.ready).unwrap_or(true);
-    Ok(Endpoint { address, hostname, zone, ready, vip_service: None })
+    let ready = given
+        .conditions
+        .as_ref()
+        .and_then(|c| c.ready)
+        .unwrap_or(true);
+    Ok(Endpoint {
+        address,
+        hostname,
+        zone,
+        ready,
+        vip_service: None,
+    })
 }

@@ -23,28 +23,43 @@ pub(super) fn split(headless: &mut LocalExport, drained: &DrainedZones) -> Vec<L
         return Vec::new();
     }
     let backends = headless.backends.iter().chain(&headless.udp_backends);
-    let hostnames: BTreeSet<&PortName> = backends.filter_map(|backend| backend.hostname.as_ref()).collect();
+    let hostnames: BTreeSet<&PortName> = backends
+        .filter_map(|backend| backend.hostname.as_ref())
+        .collect();
     let pods: BTreeMap<PortName, LocalExport> = hostnames
         .into_iter()
         .take(MAX_PODS)
         .filter_map(|hostname| Some((hostname.clone(), pod_export(headless, hostname, drained)?)))
         .collect();
     for endpoint in &mut Arc::make_mut(&mut headless.export).endpoints {
-        let pod = endpoint.hostname.as_ref().and_then(|hostname| pods.get(hostname));
+        let pod = endpoint
+            .hostname
+            .as_ref()
+            .and_then(|hostname| pods.get(hostname));
         endpoint.vip_service = pod.map(|pod| pod.export.service.name.clone());
     }
     pods.into_values().collect()
 }
 
-fn pod_export(headless: &LocalExport, hostname: &PortName, drained: &DrainedZones) -> Option<LocalExport> {
+fn pod_export(
+    headless: &LocalExport,
+    hostname: &PortName,
+    drained: &DrainedZones,
+) -> Option<LocalExport> {
     // Like the address of a pod, its VIP also works while the pod is not ready. Only DNS omits it.
     // A completed drain of its zone ends that, as a drain of the cluster does.
     let serve = |backend: &LocalEndpoint| match drained.is_complete(backend.zone.as_ref()) {
         true => backend.clone(),
-        false => LocalEndpoint { ready: true, state: EndpointState::Ready, ..backend.clone() },
+        false => LocalEndpoint {
+            ready: true,
+            state: EndpointState::Ready,
+            ..backend.clone()
+        },
     };
     let of_pod = |backends: &[LocalEndpoint]| -> Vec<LocalEndpoint> {
-        let backends = backends.iter().filter(|backend| backend.hostname.as_ref() == Some(hostname));
+        let backends = backends
+            .iter()
+            .filter(|backend| backend.hostname.as_ref() == Some(hostname));
         backends.map(serve).collect()
     };
     let (backends, udp_backends) = (of_pod(&headless.backends), of_pod(&headless.udp_backends));
@@ -56,25 +71,52 @@ fn pod_export(headless: &LocalExport, hostname: &PortName, drained: &DrainedZone
             name: service_name(parent, hostname)?,
         },
         kind: ExportKind::ClusterSetIp,
-        ports: parent.ports.iter().filter(|port| port.protocol != Protocol::Sctp).cloned().collect(),
+        ports: parent
+            .ports
+            .iter()
+            .filter(|port| port.protocol != Protocol::Sctp)
+            .cloned()
+            .collect(),
         session_affinity: SessionAffinity::None,
         labels: BTreeMap::new(),
         annotations: BTreeMap::new(),
-        localities: vec![Locality { ready: (!drained.is_complete(zone.as_ref())).into(), zone, total: 1 }],
+        localities: vec![Locality {
+            ready: (!drained.is_complete(zone.as_ref())).into(),
+            zone,
+            total: 1,
+        }],
         endpoints: Vec::new(),
         ..parent.clone()
     };
-    Some(LocalExport { export: export.into(), backends, udp_backends, ..headless.clone() })
+    Some(LocalExport {
+        export: export.into(),
+        backends,
+        udp_backends,
+        ..headless.clone()
+    })
 }
 
 /// `pod-<hostname>-<hash>`. It differs between clusters, so that no other pod can answer.
 fn service_name(headless: &Export, hostname: &PortName) -> Option<ServiceName> {
-    let hash = stable_hash(&[headless.cluster.as_str(), headless.service.name.as_str(), hostname.as_str()]);
-    format!("pod-{:.MAX_HOSTNAME$}-{:012x}", hostname.as_str(), hash >> 16).parse().ok()
+    let hash = stable_hash(&[
+        headless.cluster.as_str(),
+        headless.service.name.as_str(),
+        hostname.as_str(),
+    ]);
+    format!(
+        "pod-{:.MAX_HOSTNAME$}-{:012x}",
+        hostname.as_str(),
+        hash >> 16
+    )
+    .parse()
+    .ok()
 }
 
 /// Whether the name has the form of a single pod's service.
 pub fn is_name_of_pod(name: &ServiceName) -> bool {
-    let hash = name.as_str().strip_prefix("pod-").and_then(|rest| Some(rest.rsplit_once('-')?.1));
+    let hash = name
+        .as_str()
+        .strip_prefix("pod-")
+        .and_then(|rest| Some(rest.rsplit_once('-')?.1));
     hash.is_some_and(|hash| hash.len() == 12 && hash.bytes().all(|digit| digit.is_ascii_hexdigit()))
 }

@@ -15,10 +15,16 @@ const MAX_APP_PROTOCOL: usize = 253 + 1 + 63;
 
 /// Parses and checks `spec.ports`. Names are unique, and required if there are several ports. Pairs of protocol and
 /// number are unique. Only a headless Service may have no ports.
-pub(super) fn ports(spec: &ServiceSpec, kind: ExportKind) -> Result<Vec<ServicePort>, InvalidExport> {
+pub(super) fn ports(
+    spec: &ServiceSpec,
+    kind: ExportKind,
+) -> Result<Vec<ServicePort>, InvalidExport> {
     let given = spec.ports.as_deref().unwrap_or_default();
     if given.is_empty() && kind != ExportKind::Headless {
-        return Err(invalid_field("spec.ports", "a Service with a cluster IP needs at least one port"));
+        return Err(invalid_field(
+            "spec.ports",
+            "a Service with a cluster IP needs at least one port",
+        ));
     }
     if given.len() > MAX_PORTS {
         return Err(invalid_field(
@@ -56,13 +62,19 @@ fn parse_port(index: usize, port: &KubePort) -> Result<ServicePort, InvalidExpor
     let path = |leaf: &str| format!("spec.ports[{index}].{leaf}");
     let number = u16::try_from(port.port).ok().and_then(NonZeroU16::new);
     let number = number.ok_or_else(|| {
-        invalid_field(path("port"), format!("{} is not a port number from 1 to 65535", port.port))
+        invalid_field(
+            path("port"),
+            format!("{} is not a port number from 1 to 65535", port.port),
+        )
     })?;
-    let protocol =
-        protocol(port.protocol.as_deref()).map_err(|problem| invalid_field(path("protocol"), problem))?;
+    let protocol = protocol(port.protocol.as_deref())
+        .map_err(|problem| invalid_field(path("protocol"), problem))?;
     let name = match port.name.as_deref() {
         None | Some("") => None,
-        Some(name) => Some(name.parse::<PortName>().map_err(|error| invalid_field(path("name"), error))?),
+        Some(name) => Some(
+            name.parse::<PortName>()
+                .map_err(|error| invalid_field(path("name"), error))?,
+        ),
     };
     let app_protocol = port.app_protocol.clone().filter(|text| !text.is_empty());
     if let Some(text) = &app_protocol
@@ -71,7 +83,12 @@ fn parse_port(index: usize, port: &KubePort) -> Result<ServicePort, InvalidExpor
         let problem = format!("{:?} is not an application protocol", shorten(text));
         return Err(invalid_field(path("appProtocol"), problem));
     }
-    Ok(ServicePort { name, protocol, app_protocol, port: number })
+    Ok(ServicePort {
+        name,
+        protocol,
+        app_protocol,
+        port: number,
+    })
 }
 
 /// Parses the protocol of a port. The default is TCP, as in Kubernetes.
@@ -80,6 +97,9 @@ pub(super) fn protocol(text: Option<&str>) -> Result<Protocol, String> {
         None | Some("" | "TCP") => Ok(Protocol::Tcp),
         Some("UDP") => Ok(Protocol::Udp),
         Some("SCTP") => Ok(Protocol::Sctp),
-        Some(other) => Err(format!("{:?} is not a protocol; use TCP, UDP or SCTP", shorten(other))),
+        Some(other) => Err(format!(
+            "{:?} is not a protocol; use TCP, UDP or SCTP",
+            shorten(other)
+        )),
     }
 }

@@ -25,7 +25,8 @@ fn facts() -> ClusterFacts {
 }
 
 fn slice(port: Value, endpoint: Value) -> EndpointSlice {
-    let slice = json!({"addressType": "IPv4", "ports": [port], "endpoints": [endpoint], "metadata": {}});
+    let slice =
+        json!({"addressType": "IPv4", "ports": [port], "endpoints": [endpoint], "metadata": {}});
     serde_json::from_value(slice).unwrap()
 }
 
@@ -34,14 +35,26 @@ fn add(objects: &mut LocalObjects, name: &str, spec: Value, annotations: Value) 
     let service: Service = serde_json::from_value(json!({"metadata": {}, "spec": spec})).unwrap();
     objects.services.insert(id(name), Arc::new(service));
     let good = slice(json!({"port": 8080}), json!({"addresses": ["10.0.0.1"]}));
-    Arc::make_mut(objects.slices.entry(id(name)).or_default()).insert(format!("{name}-1"), Arc::new(good));
+    Arc::make_mut(objects.slices.entry(id(name)).or_default())
+        .insert(format!("{name}-1"), Arc::new(good));
     let annotations = serde_json::from_value(annotations).unwrap();
-    objects.exports.insert(id(name), Arc::new(ServiceExport { annotations, ..ServiceExport::default() }));
+    objects.exports.insert(
+        id(name),
+        Arc::new(ServiceExport {
+            annotations,
+            ..ServiceExport::default()
+        }),
+    );
 }
 
 fn good() -> LocalObjects {
     let mut objects = LocalObjects::default();
-    add(&mut objects, "good", json!({"ports": [{"port": 80}]}), json!({}));
+    add(
+        &mut objects,
+        "good",
+        json!({"ports": [{"port": 80}]}),
+        json!({}),
+    );
     objects
 }
 
@@ -56,11 +69,22 @@ fn problem(change: impl FnOnce(&mut LocalObjects)) -> String {
 
 #[test]
 fn invalid_service_reports_field() {
-    let many: Vec<Value> = (1..=129).map(|n| json!({"name": format!("p{n}"), "port": n})).collect();
+    let many: Vec<Value> = (1..=129)
+        .map(|n| json!({"name": format!("p{n}"), "port": n}))
+        .collect();
     let cases = [
-        (json!({"ports": [{"port": 0}]}), "spec.ports[0].port: 0 is not a port number"),
-        (json!({"ports": [{"port": 65536}]}), "spec.ports[0].port: 65536 is not"),
-        (json!({"ports": [{"port": -1}]}), "spec.ports[0].port: -1 is not"),
+        (
+            json!({"ports": [{"port": 0}]}),
+            "spec.ports[0].port: 0 is not a port number",
+        ),
+        (
+            json!({"ports": [{"port": 65536}]}),
+            "spec.ports[0].port: 65536 is not",
+        ),
+        (
+            json!({"ports": [{"port": -1}]}),
+            "spec.ports[0].port: -1 is not",
+        ),
         (
             json!({"ports": [{"port": 9, "protocol": "DCCP"}]}),
             "spec.ports[0].protocol: \"DCCP\" is not a protocol",
@@ -77,8 +101,14 @@ fn invalid_service_reports_field() {
             json!({"ports": [{"port": 9, "name": "Web"}]}),
             "spec.ports[0].name: port name has the character 'W'",
         ),
-        (json!({"ports": [{"port": 9, "appProtocol": "a b"}]}), "spec.ports[0].appProtocol"),
-        (json!({"ports": [{"port": 9, "name": "a"}, {"port": 10}]}), "spec.ports[1].name: is required"),
+        (
+            json!({"ports": [{"port": 9, "appProtocol": "a b"}]}),
+            "spec.ports[0].appProtocol",
+        ),
+        (
+            json!({"ports": [{"port": 9, "name": "a"}, {"port": 10}]}),
+            "spec.ports[1].name: is required",
+        ),
         (
             json!({"ports": [{"port": 9, "name": "a"}, {"port": 10, "name": "a"}]}),
             "spec.ports[1].name: a is used by two ports",
@@ -88,12 +118,27 @@ fn invalid_service_reports_field() {
             "spec.ports[1].port: 9 is used twice",
         ),
         (json!({"ports": many}), "spec.ports: 129 ports, at most 128"),
-        (json!({"ports": []}), "spec.ports: a Service with a cluster IP needs"),
+        (
+            json!({"ports": []}),
+            "spec.ports: a Service with a cluster IP needs",
+        ),
         (json!({}), "spec.ports: a Service with a cluster IP needs"),
-        (json!({"ports": [{"port": 5, "protocol": "SCTP"}]}), "spec.ports: gateways do not forward SCTP"),
-        (json!({"type": "Magic", "ports": [{"port": 9}]}), "spec.type: \"Magic\" is not a Service type"),
-        (json!({"type": "ExternalName"}), "a Service of type ExternalName cannot be exported"),
-        (json!({"sessionAffinity": "Cookie", "ports": [{"port": 9}]}), "spec.sessionAffinity: \"Cookie\""),
+        (
+            json!({"ports": [{"port": 5, "protocol": "SCTP"}]}),
+            "spec.ports: gateways do not forward SCTP",
+        ),
+        (
+            json!({"type": "Magic", "ports": [{"port": 9}]}),
+            "spec.type: \"Magic\" is not a Service type",
+        ),
+        (
+            json!({"type": "ExternalName"}),
+            "a Service of type ExternalName cannot be exported",
+        ),
+        (
+            json!({"sessionAffinity": "Cookie", "ports": [{"port": 9}]}),
+            "spec.sessionAffinity: \"Cookie\"",
+        ),
         (
             json!({"sessionAffinity": "ClientIP", "ports": [{"port": 9}],
                    "sessionAffinityConfig": {"clientIP": {"timeoutSeconds": 0}}}),
@@ -109,7 +154,12 @@ fn invalid_service_reports_field() {
 #[test]
 fn export_with_the_proxy_protocol_never_becomes_end_to_end() {
     let mut objects = good();
-    add(&mut objects, "mail", json!({"ports": [{"port": 25}]}), json!({"isthmus.dev/proxy-protocol": "v2"}));
+    add(
+        &mut objects,
+        "mail",
+        json!({"ports": [{"port": 25}]}),
+        json!({"isthmus.dev/proxy-protocol": "v2"}),
+    );
     let view = derive_local_view(&objects, &facts());
     assert!(view.exports[&id("good")].is_mtls_automatic);
     assert!(!view.exports[&id("mail")].is_mtls_automatic);
@@ -119,7 +169,10 @@ fn export_with_the_proxy_protocol_never_becomes_end_to_end() {
 fn invalid_annotation_reports_its_name() {
     let many = vec!["east"; 1_025].join(",");
     let cases = [
-        (json!({"isthmus.dev/mtls": "Both"}), "metadata.annotations[isthmus.dev/mtls]: \"both\" is"),
+        (
+            json!({"isthmus.dev/mtls": "Both"}),
+            "metadata.annotations[isthmus.dev/mtls]: \"both\" is",
+        ),
         (
             json!({"isthmus.dev/proxy-protocol": "v1"}),
             "metadata.annotations[isthmus.dev/proxy-protocol]: \"v1\" is not v2",
@@ -128,11 +181,26 @@ fn invalid_annotation_reports_its_name() {
             json!({"isthmus.dev/proxy-protocol": "V2", "isthmus.dev/mtls": "EndToEnd"}),
             "metadata.annotations[isthmus.dev/proxy-protocol]: requires isthmus.dev/mtls: Gateway",
         ),
-        (json!({"isthmus.dev/scope": ""}), "metadata.annotations[isthmus.dev/scope]: has an empty entry"),
-        (json!({"isthmus.dev/scope": "east,,west"}), "metadata.annotations[isthmus.dev/scope]: has an empty"),
-        (json!({"isthmus.dev/scope": "ea_st"}), "metadata.annotations[isthmus.dev/scope]: cluster id has"),
-        (json!({"isthmus.dev/scope": many}), "metadata.annotations[isthmus.dev/scope]: has more than 1024"),
-        (json!({"isthmus.dev/scop": "east"}), "metadata.annotations[isthmus.dev/scop]: unknown annotation"),
+        (
+            json!({"isthmus.dev/scope": ""}),
+            "metadata.annotations[isthmus.dev/scope]: has an empty entry",
+        ),
+        (
+            json!({"isthmus.dev/scope": "east,,west"}),
+            "metadata.annotations[isthmus.dev/scope]: has an empty",
+        ),
+        (
+            json!({"isthmus.dev/scope": "ea_st"}),
+            "metadata.annotations[isthmus.dev/scope]: cluster id has",
+        ),
+        (
+            json!({"isthmus.dev/scope": many}),
+            "metadata.annotations[isthmus.dev/scope]: has more than 1024",
+        ),
+        (
+            json!({"isthmus.dev/scop": "east"}),
+            "metadata.annotations[isthmus.dev/scop]: unknown annotation",
+        ),
         (
             json!({"isthmus.dev/identities": "spiffe://east.lab/ns/demo/sa/x"}),
             "metadata.annotations[isthmus.dev/identities]: requires isthmus.dev/mtls: EndToEnd",
@@ -157,9 +225,21 @@ fn invalid_annotation_reports_its_name() {
 fn invalid_slice_reports_name_and_field() {
     let (port, address) = (json!({"port": 8080}), json!({"addresses": ["10.0.0.1"]}));
     let cases = [
-        (json!({"port": 0}), address.clone(), "EndpointSlice s: ports[0].port: 0 is not"),
-        (json!({"port": 1, "protocol": "DCCP"}), address, "EndpointSlice s: ports[0].protocol: \"DCCP\""),
-        (port.clone(), json!({"addresses": []}), "EndpointSlice s: endpoints[0].addresses: has no address"),
+        (
+            json!({"port": 0}),
+            address.clone(),
+            "EndpointSlice s: ports[0].port: 0 is not",
+        ),
+        (
+            json!({"port": 1, "protocol": "DCCP"}),
+            address,
+            "EndpointSlice s: ports[0].protocol: \"DCCP\"",
+        ),
+        (
+            port.clone(),
+            json!({"addresses": []}),
+            "EndpointSlice s: endpoints[0].addresses: has no address",
+        ),
         (
             port.clone(),
             json!({"addresses": ["x"]}),
@@ -180,7 +260,10 @@ fn invalid_slice_reports_name_and_field() {
         let found = problem(|objects| {
             add(objects, "bad", json!({"ports": [{"port": 80}]}), json!({}));
             let slices = Arc::make_mut(objects.slices.entry(id("bad")).or_default());
-            slices.insert("s".to_owned(), Arc::new(slice(port.clone(), endpoint.clone())));
+            slices.insert(
+                "s".to_owned(),
+                Arc::new(slice(port.clone(), endpoint.clone())),
+            );
         });
         assert!(found.starts_with(expected), "{port} {endpoint}: {found}");
     }
@@ -194,13 +277,19 @@ fn exported_metadata_is_limited() {
         let export = Arc::make_mut(objects.exports.get_mut(&id("bad")).unwrap());
         export.exported_labels = (0..257).map(|n| (n.to_string(), String::new())).collect();
     });
-    assert!(found.starts_with("spec.exportedLabels: 257 entries"), "{found}");
+    assert!(
+        found.starts_with("spec.exportedLabels: 257 entries"),
+        "{found}"
+    );
     let found = problem(|objects| {
         add(objects, "bad", spec, json!({}));
         let export = Arc::make_mut(objects.exports.get_mut(&id("bad")).unwrap());
         export.exported_annotations = [("big".to_owned(), "x".repeat(MAX_METADATA_BYTES))].into();
     });
-    assert!(found.starts_with("spec.exportedAnnotations: 65539 bytes"), "{found}");
+    assert!(
+        found.starts_with("spec.exportedAnnotations: 65539 bytes"),
+        "{found}"
+    );
 }
 
 #[test]
@@ -214,7 +303,10 @@ fn missing_service_and_namespace_are_reported() {
     let mut objects = good();
     objects.namespaces.clear();
     let view = derive_local_view(&objects, &facts());
-    assert_eq!(view.invalid[&id("good")].to_string(), "metadata.namespace: there is no Namespace demo");
+    assert_eq!(
+        view.invalid[&id("good")].to_string(),
+        "metadata.namespace: there is no Namespace demo"
+    );
 }
 
 #[test]
@@ -223,38 +315,83 @@ fn annotations_and_defaults_are_applied() {
     let annotations = json!({"isthmus.dev/mtls": "endToEnd", "isthmus.dev/scope": "East, west",
                              "isthmus.dev/identities": "spiffe://east.lab/ns/demo/sa/x",
                              "example.com/other": "ignored"});
-    add(&mut objects, "bad", json!({"ports": [{"port": 80}]}), annotations);
+    add(
+        &mut objects,
+        "bad",
+        json!({"ports": [{"port": 80}]}),
+        annotations,
+    );
     let view = derive_local_view(&objects, &facts());
     let own = &view.exports[&id("bad")];
     let clusters = ["east", "west"].map(|c| c.parse().unwrap());
     assert_eq!(own.export.scope, ExportScope::Clusters(clusters.into()));
     let identity = "spiffe://east.lab/ns/demo/sa/x".parse().unwrap();
-    assert_eq!(own.export.mtls, MtlsMode::EndToEnd { identities: [identity].into() });
-    assert_eq!(own.backends[0].zone, facts().zone, "an endpoint without a zone gets the cluster's");
-    assert!(own.backends[0].ready, "an endpoint without conditions is ready");
+    assert_eq!(
+        own.export.mtls,
+        MtlsMode::EndToEnd {
+            identities: [identity].into()
+        }
+    );
+    assert_eq!(
+        own.backends[0].zone,
+        facts().zone,
+        "an endpoint without a zone gets the cluster's"
+    );
+    assert!(
+        own.backends[0].ready,
+        "an endpoint without conditions is ready"
+    );
 }
 
 #[test]
 fn capacity_without_effect_is_a_warning_and_keeps_the_export() {
     for (mut spec, value, warning) in [
         (json!({}), "2.5rps", None),
-        (json!({}), "100rpm", Some("\"100rpm\" is invalid, expected a number of requests per second")),
-        (json!({"clusterIP": "None"}), "1", Some("the clients of a headless service")),
-        (json!({"sessionAffinity": "ClientIP"}), "1", Some("with sessionAffinity ClientIP")),
+        (
+            json!({}),
+            "100rpm",
+            Some("\"100rpm\" is invalid, expected a number of requests per second"),
+        ),
+        (
+            json!({"clusterIP": "None"}),
+            "1",
+            Some("the clients of a headless service"),
+        ),
+        (
+            json!({"sessionAffinity": "ClientIP"}),
+            "1",
+            Some("with sessionAffinity ClientIP"),
+        ),
     ] {
         let mut objects = LocalObjects::default();
         spec["ports"] = json!([{"port": 80}]);
-        add(&mut objects, "web", spec, json!({"isthmus.dev/capacity": value}));
+        add(
+            &mut objects,
+            "web",
+            spec,
+            json!({"isthmus.dev/capacity": value}),
+        );
         let view = derive_local_view(&objects, &facts());
-        let capacity = view.exports[&id("web")].export.capacity.map(|rate| rate.millis());
-        assert_eq!((capacity, view.invalid.len()), (warning.is_none().then_some(2_500), 0), "{value}");
+        let capacity = view.exports[&id("web")]
+            .export
+            .capacity
+            .map(|rate| rate.millis());
+        assert_eq!(
+            (capacity, view.invalid.len()),
+            (warning.is_none().then_some(2_500), 0),
+            "{value}"
+        );
         let found = view.warnings.get(&id("web")).map_or("", String::as_str);
         let expected = warning.map(|cause| format!("isthmus.dev/capacity has no effect: {cause}"));
-        assert!(expected.map_or_else(|| found.is_empty(), |it| found.starts_with(&it)), "{found}");
+        assert!(
+            expected.map_or_else(|| found.is_empty(), |it| found.starts_with(&it)),
+            "{found}"
+        );
     }
     let mut objects = good();
     let service = Arc::make_mut(objects.services.get_mut(&id("good")).unwrap());
-    service.metadata.annotations = Some([("isthmus.dev/capacity".to_owned(), "1".to_owned())].into());
+    service.metadata.annotations =
+        Some([("isthmus.dev/capacity".to_owned(), "1".to_owned())].into());
     let view = derive_local_view(&objects, &facts());
     assert!(view.warnings[&id("good")].ends_with("must be an annotation of the ServiceExport"));
     assert_eq!(view.exports, derive_local_view(&good(), &facts()).exports);
@@ -268,14 +405,17 @@ fn misplaced_settings_are_reported() {
         let export = Arc::make_mut(objects.exports.get_mut(&id("bad")).unwrap());
         export.own_labels = ["isthmus.dev/scope".to_owned()].into();
     });
-    assert_eq!(found, "metadata.labels[isthmus.dev/scope]: must be an annotation");
+    assert_eq!(
+        found,
+        "metadata.labels[isthmus.dev/scope]: must be an annotation"
+    );
     let found = problem(|objects| {
         add(objects, "bad", spec, json!({}));
         let service = Arc::make_mut(objects.services.get_mut(&id("bad")).unwrap());
-        service.metadata.annotations = Some([("isthmus.dev/scope".to_owned(), "west".to_owned())].into());
+        service.metadata.annotations =
+            Some([("isthmus.dev/scope".to_owned(), "west".to_owned())].into());
     });
-    let expected =
-        "Service: metadata.annotations[isthmus.dev/scope]: must be an annotation of the ServiceExport";
+    let expected = "Service: metadata.annotations[isthmus.dev/scope]: must be an annotation of the ServiceExport";
     assert_eq!(found, expected);
 }
 
@@ -284,20 +424,38 @@ fn last_valid_settings_stay_in_use_after_an_error() {
     let mut builder = LocalViewBuilder::new(facts());
     let mut build = |annotations: Value, port: u16| {
         let mut objects = LocalObjects::default();
-        add(&mut objects, "a", json!({"ports": [{"port": port}]}), annotations);
+        add(
+            &mut objects,
+            "a",
+            json!({"ports": [{"port": port}]}),
+            annotations,
+        );
         builder.build(&objects, UnixMillis(0))
     };
     let west = ExportScope::Clusters(["west".parse().unwrap()].into());
     let valid = build(json!({"isthmus.dev/scope": "west"}), 80);
-    assert_eq!((&valid.exports[&id("a")].export.scope, valid.invalid.len()), (&west, 0));
-    for error in [json!({"isthmus.dev/scop": "west"}), json!({"isthmus.dev/scope": "we_st"})] {
+    assert_eq!(
+        (&valid.exports[&id("a")].export.scope, valid.invalid.len()),
+        (&west, 0)
+    );
+    for error in [
+        json!({"isthmus.dev/scop": "west"}),
+        json!({"isthmus.dev/scope": "we_st"}),
+    ] {
         let view = build(error, 81);
         let export = &view.exports[&id("a")].export;
-        assert_eq!((&export.scope, export.ports[0].port.get()), (&west, 81), "other changes apply");
+        assert_eq!(
+            (&export.scope, export.ports[0].port.get()),
+            (&west, 81),
+            "other changes apply"
+        );
         assert!(view.invalid.contains_key(&id("a")));
     }
     let all = build(json!({}), 80);
-    assert_eq!((&all.exports[&id("a")].export.scope, all.invalid.len()), (&ExportScope::All, 0));
+    assert_eq!(
+        (&all.exports[&id("a")].export.scope, all.invalid.len()),
+        (&ExportScope::All, 0)
+    );
 }
 
 #[test]
@@ -308,7 +466,10 @@ fn endpoints_that_are_not_ready_are_published_on_request() {
         add(&mut objects, "a", spec, json!({}));
         let endpoint = json!({"addresses": ["10.0.0.1"], "conditions": {"ready": false}});
         let slices = Arc::make_mut(objects.slices.get_mut(&id("a")).unwrap());
-        slices.insert("a-1".to_owned(), Arc::new(slice(json!({"port": 8080}), endpoint)));
+        slices.insert(
+            "a-1".to_owned(),
+            Arc::new(slice(json!({"port": 8080}), endpoint)),
+        );
         let view = derive_local_view(&objects, &facts());
         assert_eq!(view.exports[&id("a")].backends[0].ready, publish);
     }
@@ -320,23 +481,42 @@ fn terminating_endpoints_are_used_while_no_endpoint_is_ready() {
     let ready = |endpoints: &[Value], headless: bool| -> Vec<String> {
         let mut objects = LocalObjects::default();
         let address = if headless { "None" } else { "10.96.0.1" };
-        add(&mut objects, "a", json!({"ports": [{"port": 80}], "clusterIP": address}), json!({}));
+        add(
+            &mut objects,
+            "a",
+            json!({"ports": [{"port": 80}], "clusterIP": address}),
+            json!({}),
+        );
         let slices = Arc::make_mut(objects.slices.get_mut(&id("a")).unwrap());
         slices.clear();
         for (index, endpoint) in endpoints.iter().enumerate() {
-            slices.insert(index.to_string(), Arc::new(slice(json!({"port": 8080}), endpoint.clone())));
+            slices.insert(
+                index.to_string(),
+                Arc::new(slice(json!({"port": 8080}), endpoint.clone())),
+            );
         }
         let view = derive_local_view(&objects, &facts());
-        let backends = view.exports[&id("a")].backends.iter().filter(|backend| backend.ready);
-        backends.map(|backend| backend.address.ip().to_string()).collect()
+        let backends = view.exports[&id("a")]
+            .backends
+            .iter()
+            .filter(|backend| backend.ready);
+        backends
+            .map(|backend| backend.address.ip().to_string())
+            .collect()
     };
     let (up, draining, stopped) = (
         endpoint("10.0.0.1", true, true),
         endpoint("10.0.0.2", false, true),
         endpoint("10.0.0.3", false, false),
     );
-    assert_eq!(ready(&[up, draining.clone(), stopped.clone()], false), ["10.0.0.1"]);
-    assert_eq!(ready(&[draining.clone(), stopped.clone()], false), ["10.0.0.2"]);
+    assert_eq!(
+        ready(&[up, draining.clone(), stopped.clone()], false),
+        ["10.0.0.1"]
+    );
+    assert_eq!(
+        ready(&[draining.clone(), stopped.clone()], false),
+        ["10.0.0.2"]
+    );
     assert_eq!(ready(&[draining, stopped], true), [""; 0]);
 }
 
@@ -347,8 +527,14 @@ fn exports_without_usable_endpoints_and_with_unknown_clusters_have_a_warning() {
         add(&mut objects, "a", json!({"ports": [{"port": 80}]}), scope);
         let slices = Arc::make_mut(objects.slices.get_mut(&id("a")).unwrap());
         change(Arc::make_mut(slices.get_mut("a-1").unwrap()));
-        let mut view = FederationView { revision: Revision(1), ..FederationView::default() };
-        view.clusters.insert("west".parse().unwrap(), federation_model::testing::cluster("west"));
+        let mut view = FederationView {
+            revision: Revision(1),
+            ..FederationView::default()
+        };
+        view.clusters.insert(
+            "west".parse().unwrap(),
+            federation_model::testing::cluster("west"),
+        );
         derive_local_view(&objects, &facts()).warning(&id("a"), &view)
     };
     assert_eq!(warning(&|_| {}, json!({"isthmus.dev/scope": "west"})), None);
@@ -359,22 +545,40 @@ fn exports_without_usable_endpoints_and_with_unknown_clusters_have_a_warning() {
     let named_port =
         |slice: &mut EndpointSlice| slice.ports.as_mut().unwrap()[0].name = Some("http".to_owned());
     assert!(
-        warning(&named_port, json!({})).unwrap().starts_with("EndpointSlice a-1 has no port with the name")
+        warning(&named_port, json!({}))
+            .unwrap()
+            .starts_with("EndpointSlice a-1 has no port with the name")
     );
     let spec = json!({"ports": [{"name": "dns", "port": 53}, {"name": "dns-udp", "port": 53, "protocol": "UDP"},
                                 {"name": "sctp", "port": 5, "protocol": "SCTP"}],
                       "internalTrafficPolicy": "Local"});
     let sctp = "gateways do not forward SCTP, so other clusters cannot reach sctp:5/SCTP";
-    let udp = "UDP has no mTLS that ends at the endpoints, so other clusters cannot reach dns-udp:53/UDP";
+    let udp =
+        "UDP has no mTLS that ends at the endpoints, so other clusters cannot reach dns-udp:53/UDP";
     for (mtls, expected) in [("Gateway", vec![sctp]), ("EndToEnd", vec![sctp, udp])] {
         let mut objects = LocalObjects::default();
-        add(&mut objects, "a", spec.clone(), json!({"isthmus.dev/mtls": mtls}));
-        let found = derive_local_view(&objects, &facts()).warning(&id("a"), &FederationView::default());
+        add(
+            &mut objects,
+            "a",
+            spec.clone(),
+            json!({"isthmus.dev/mtls": mtls}),
+        );
+        let found =
+            derive_local_view(&objects, &facts()).warning(&id("a"), &FederationView::default());
         let expected = format!("{}; internalTrafficPolicy Local", expected.join("; "));
-        assert!(found.as_ref().is_some_and(|found| found.contains(&expected)), "{found:?}");
+        assert!(
+            found
+                .as_ref()
+                .is_some_and(|found| found.contains(&expected)),
+            "{found:?}"
+        );
     }
     let host_names = |slice: &mut EndpointSlice| slice.address_type = "FQDN".to_owned();
-    assert!(warning(&host_names, json!({})).unwrap().contains("host names"));
+    assert!(
+        warning(&host_names, json!({}))
+            .unwrap()
+            .contains("host names")
+    );
 }
 
 proptest! {

@@ -4,8 +4,16 @@ use federation_model::export::{InternalTrafficPolicy, Protocol, ServicePort};
 use federation_model::{Export, ExportKind, SpiffeId, TrustDomain};
 
 /// Describes the differences, beginning with those that are already `known`.
-pub(super) fn warning(export: &Export, domain: &TrustDomain, known: [Option<String>; 2]) -> Option<String> {
-    let warnings: Vec<String> = known.into_iter().flatten().chain(behind_gateways(export, domain)).collect();
+pub(super) fn warning(
+    export: &Export,
+    domain: &TrustDomain,
+    known: [Option<String>; 2],
+) -> Option<String> {
+    let warnings: Vec<String> = known
+        .into_iter()
+        .flatten()
+        .chain(behind_gateways(export, domain))
+        .collect();
     (!warnings.is_empty()).then(|| warnings.join("; "))
 }
 
@@ -17,10 +25,16 @@ fn behind_gateways(export: &Export, domain: &TrustDomain) -> Vec<String> {
     let unreachable = |protocol, reason: &str| {
         let ports = export.ports.iter().filter(|port| port.protocol == protocol);
         let ports: Vec<String> = ports.map(ServicePort::to_string).collect();
-        (!ports.is_empty()).then(|| format!("{reason}, so other clusters cannot reach {}", ports.join(", ")))
+        (!ports.is_empty()).then(|| {
+            format!(
+                "{reason}, so other clusters cannot reach {}",
+                ports.join(", ")
+            )
+        })
     };
     let sctp = unreachable(Protocol::Sctp, "gateways do not forward SCTP");
-    let is_end_to_end = !SpiffeId::gateway(domain).is_some_and(|gateway| export.has_datagrams_from(&gateway));
+    let is_end_to_end =
+        !SpiffeId::gateway(domain).is_some_and(|gateway| export.has_datagrams_from(&gateway));
     let udp = if is_end_to_end {
         unreachable(Protocol::Udp, "UDP has no mTLS that ends at the endpoints")
     } else {

@@ -56,7 +56,8 @@ fn apply_event(
                 let all = view.exports.get_or_insert_with(id, Arc::default);
                 Arc::make_mut(all).extend(Exporters::clone(exporters));
             }
-            view.vips.extend(added.vips.iter().map(|(id, vip)| (id.clone(), *vip)));
+            view.vips
+                .extend(added.vips.iter().map(|(id, vip)| (id.clone(), *vip)));
             local.exports.extend(own.exports);
         }
         Event::Removed(service) => {
@@ -73,17 +74,33 @@ fn apply_event(
             view.clusters.insert(cluster.id.clone(), cluster);
         }
         Event::ListenPorts(given) => {
-            let ports = plan(view, local, config, failover).clusterset.imports.into_keys();
-            let ports = ports.zip(16_000..).map(|(id, port)| (id, NonZeroU16::new(port).unwrap()));
+            let ports = plan(view, local, config, failover)
+                .clusterset
+                .imports
+                .into_keys();
+            let ports = ports
+                .zip(16_000..)
+                .map(|(id, port)| (id, NonZeroU16::new(port).unwrap()));
             config.listen_ports = given.then(|| Arc::new(ports.collect()));
         }
         Event::Reachable(index, reachable) => {
             let links = &mut Arc::make_mut(&mut failover.inputs).links;
             let cluster: ClusterId = CLUSTERS[*index].parse().unwrap();
-            let took = if *reachable { Some(Duration::from_millis(9)) } else { None };
-            let round_trip = took.map(|took| Percentiles { p50: took, p90: took, p99: took });
-            let measurement =
-                LinkMeasurement { reachable: *reachable, round_trip, ..LinkMeasurement::default() };
+            let took = if *reachable {
+                Some(Duration::from_millis(9))
+            } else {
+                None
+            };
+            let round_trip = took.map(|took| Percentiles {
+                p50: took,
+                p90: took,
+                p99: took,
+            });
+            let measurement = LinkMeasurement {
+                reachable: *reachable,
+                round_trip,
+                ..LinkMeasurement::default()
+            };
             let link = Link::update(links.get(&cluster), &measurement, failover.now);
             links.insert(cluster, link);
         }

@@ -7,8 +7,8 @@ use agent_exports::{ClusterFacts, LocalView, derive_local_view};
 use agent_objects::{LocalObjects, ServiceExport};
 use federation_model::bundle::CaCertificate;
 use federation_model::{
-    Bundle, Cluster, ClusterId, FederationView, Generation, Revision, ServiceId, TrustDomain, UnixMillis,
-    VipRanges, testing,
+    Bundle, Cluster, ClusterId, FederationView, Generation, Revision, ServiceId, TrustDomain,
+    UnixMillis, VipRanges, testing,
 };
 use serde_json::Value;
 
@@ -27,15 +27,24 @@ impl Clusterset {
     }
 
     pub(super) fn with_facts(clusters: &[(&str, &str)], facts: fn(&str) -> ClusterFacts) -> Self {
-        let mut clusterset = Self { view: FederationView::default(), locals: BTreeMap::new() };
+        let mut clusterset = Self {
+            view: FederationView::default(),
+            locals: BTreeMap::new(),
+        };
         clusterset.view.revision = Revision(100);
         for (index, (name, yaml)) in clusters.iter().enumerate() {
             let facts = facts(name);
             let local = derive_local_view(&objects(yaml), &facts);
             let number = u8::try_from(index).unwrap() + 1;
-            clusterset.view.clusters.insert(facts.cluster.clone(), cluster(&facts, number));
+            clusterset
+                .view
+                .clusters
+                .insert(facts.cluster.clone(), cluster(&facts, number));
             let bundle = bundle(&facts.trust_domain, number);
-            clusterset.view.bundles.insert(facts.trust_domain.clone(), bundle);
+            clusterset
+                .view
+                .bundles
+                .insert(facts.trust_domain.clone(), bundle);
             for (id, own) in &local.exports {
                 let mut export = own.export.as_ref().clone();
                 export.first_seen = UnixMillis(u64::from(number));
@@ -47,19 +56,30 @@ impl Clusterset {
         }
         let services: Vec<ServiceId> = clusterset.view.exports.keys().cloned().collect();
         for (index, id) in (0..).zip(services) {
-            clusterset.view.vips.insert(id, VipRanges::DEFAULT.nth(index).unwrap());
+            clusterset
+                .view
+                .vips
+                .insert(id, VipRanges::DEFAULT.nth(index).unwrap());
         }
         clusterset
     }
 
     pub(super) fn plan(&self, cluster: &str) -> DesiredState {
         let local = &self.locals[&cluster.parse::<ClusterId>().unwrap()];
-        plan(&self.view, local, &config(cluster), &FailoverContext::default())
+        plan(
+            &self.view,
+            local,
+            &config(cluster),
+            &FailoverContext::default(),
+        )
     }
 
     /// Replaces the objects of one cluster. The federation's view does not change.
     pub(super) fn edit(&mut self, cluster: &str, yaml: &str) {
-        self.locals.insert(cluster.parse().unwrap(), derive_local_view(&objects(yaml), &facts(cluster)));
+        self.locals.insert(
+            cluster.parse().unwrap(),
+            derive_local_view(&objects(yaml), &facts(cluster)),
+        );
     }
 }
 
@@ -110,19 +130,28 @@ pub(super) fn objects(yaml: &str) -> LocalObjects {
         let map = |value: &Value| serde_json::from_value(value.clone()).unwrap_or_default();
         match document["kind"].as_str().unwrap() {
             "Namespace" => {
-                objects.namespaces.insert(meta["name"].as_str().unwrap().parse().unwrap());
+                objects
+                    .namespaces
+                    .insert(meta["name"].as_str().unwrap().parse().unwrap());
             }
             "Service" => {
-                objects.services.insert(id(), Arc::new(serde_json::from_value(document).unwrap()));
+                objects
+                    .services
+                    .insert(id(), Arc::new(serde_json::from_value(document).unwrap()));
             }
             "EndpointSlice" => {
                 let service = ServiceId {
-                    name: meta["labels"]["kubernetes.io/service-name"].as_str().unwrap().parse().unwrap(),
+                    name: meta["labels"]["kubernetes.io/service-name"]
+                        .as_str()
+                        .unwrap()
+                        .parse()
+                        .unwrap(),
                     ..id()
                 };
                 let name = meta["name"].as_str().unwrap().to_owned();
                 let slice = serde_json::from_value(document).unwrap();
-                Arc::make_mut(objects.slices.entry(service).or_default()).insert(name, Arc::new(slice));
+                Arc::make_mut(objects.slices.entry(service).or_default())
+                    .insert(name, Arc::new(slice));
             }
             "ServiceExport" => {
                 let export = ServiceExport {

@@ -34,26 +34,45 @@ const ALL_KINDS: &str = include_str!("input/all_kinds.yaml");
 
 #[test]
 fn valid_and_invalid_exports() {
-    let view = agent_exports::derive_local_view(&fixture::objects(ALL_KINDS), &fixture::facts("east"));
+    let view =
+        agent_exports::derive_local_view(&fixture::objects(ALL_KINDS), &fixture::facts("east"));
     insta::assert_snapshot!(render::local(&view));
 }
 
 #[test]
 fn plans_of_exporter_and_importer() {
     let clusterset = Clusterset::new(&[("east", ALL_KINDS), ("west", "")]);
-    insta::assert_snapshot!("plan_of_the_exporter", render::desired(&clusterset.plan("east")));
-    insta::assert_snapshot!("plan_of_an_importer", render::desired(&clusterset.plan("west")));
+    insta::assert_snapshot!(
+        "plan_of_the_exporter",
+        render::desired(&clusterset.plan("east"))
+    );
+    insta::assert_snapshot!(
+        "plan_of_an_importer",
+        render::desired(&clusterset.plan("west"))
+    );
 }
 
 #[test]
 fn local_exporter_is_preferred() {
     let (east, west) = (echo("echo", "10.1.0.1", ""), echo("echo", "10.2.0.1", ""));
     let mut clusterset = Clusterset::new(&[("east", &east), ("south", ""), ("west", &west)]);
-    insta::assert_snapshot!("two_clusters_seen_from_east", render::desired(&clusterset.plan("east")));
-    insta::assert_snapshot!("two_clusters_seen_from_south", render::desired(&clusterset.plan("south")));
+    insta::assert_snapshot!(
+        "two_clusters_seen_from_east",
+        render::desired(&clusterset.plan("east"))
+    );
+    insta::assert_snapshot!(
+        "two_clusters_seen_from_south",
+        render::desired(&clusterset.plan("south"))
+    );
     // The local endpoint fails. The local view has it at once, before the federation does.
-    clusterset.edit("east", &east.replace("zone: a", "zone: a, conditions: {ready: false}"));
-    insta::assert_snapshot!("two_clusters_local_not_ready", render::desired(&clusterset.plan("east")));
+    clusterset.edit(
+        "east",
+        &east.replace("zone: a", "zone: a, conditions: {ready: false}"),
+    );
+    insta::assert_snapshot!(
+        "two_clusters_local_not_ready",
+        render::desired(&clusterset.plan("east"))
+    );
 }
 
 #[test]
@@ -71,19 +90,30 @@ fn own_export_is_served_while_accepted_and_offered() {
     let mut clusterset = Clusterset::new(&[("east", "")]);
     clusterset.edit("east", &east);
     let before = clusterset.plan("east");
-    assert!(before.clusterset.exports.is_empty() && before.dns.services.is_empty(), "not accepted yet");
+    assert!(
+        before.clusterset.exports.is_empty() && before.dns.services.is_empty(),
+        "not accepted yet"
+    );
 
     let mut clusterset = Clusterset::new(&[("east", &east)]);
     assert_eq!(clusterset.plan("east").clusterset.exports.len(), 1);
     clusterset.edit("east", "");
     let after = clusterset.plan("east");
-    assert!(after.clusterset.exports.is_empty() && after.dns.services.is_empty(), "no longer offered");
+    assert!(
+        after.clusterset.exports.is_empty() && after.dns.services.is_empty(),
+        "no longer offered"
+    );
 }
 
 #[test]
 fn export_for_own_cluster_has_no_ingress() {
-    let clusterset = Clusterset::new(&[("east", &echo("echo", "10.1.0.1", "isthmus.dev/scope: east"))]);
+    let clusterset =
+        Clusterset::new(&[("east", &echo("echo", "10.1.0.1", "isthmus.dev/scope: east"))]);
     let plan = clusterset.plan("east");
     assert!(plan.clusterset.exports.is_empty());
-    assert_eq!(plan.clusterset.imports.len(), 1, "local clients still reach it at the VIP");
+    assert_eq!(
+        plan.clusterset.imports.len(),
+        1,
+        "local clients still reach it at the VIP"
+    );
 }

@@ -8,8 +8,8 @@ use agent_exports::local::{LocalEndpoint, LocalExport, LocalView};
 use agent_ir::GatewayEncoder;
 use federation_model::export::{Protocol, ServicePort};
 use federation_model::{
-    ClusterId, Export, ExportKind, ExportScope, FederationView, Lease, MtlsMode, ServiceId, UnixMillis,
-    VipRanges, testing,
+    ClusterId, Export, ExportKind, ExportScope, FederationView, Lease, MtlsMode, ServiceId,
+    UnixMillis, VipRanges, testing,
 };
 use proptest::prelude::*;
 
@@ -36,53 +36,97 @@ pub(super) struct Offer {
 }
 
 pub(super) fn offer() -> impl Strategy<Value = Offer> {
-    let shape = (0..4usize, 0..3usize, prop::bool::weighted(0.2), any::<bool>());
+    let shape = (
+        0..4usize,
+        0..3usize,
+        prop::bool::weighted(0.2),
+        any::<bool>(),
+    );
     let ports = proptest::collection::vec((80..84u16, prop::bool::weighted(0.8)), 1..4);
     let scope = proptest::option::of(proptest::collection::btree_set(0..4usize, 0..3));
-    (shape, ports, 0..3u32, scope, 0..3u64, any::<bool>(), any::<bool>()).prop_map(
-        |((cluster, service, headless, end_to_end), ports, ready, scope, first_seen, offered, accepted)| {
-            Offer {
-                cluster,
-                service,
-                headless,
-                end_to_end,
+    (
+        shape,
+        ports,
+        0..3u32,
+        scope,
+        0..3u64,
+        any::<bool>(),
+        any::<bool>(),
+    )
+        .prop_map(
+            |(
+                (cluster, service, headless, end_to_end),
                 ports,
                 ready,
                 scope,
                 first_seen,
                 offered,
                 accepted,
-            }
-        },
-    )
+            )| {
+                Offer {
+                    cluster,
+                    service,
+                    headless,
+                    end_to_end,
+                    ports,
+                    ready,
+                    scope,
+                    first_seen,
+                    offered,
+                    accepted,
+                }
+            },
+        )
 }
 
 fn export(offer: &Offer) -> Export {
     let mut seen = BTreeSet::new();
-    let ports = offer.ports.iter().filter(|port| seen.insert(**port)).map(|(port, tcp)| ServicePort {
-        protocol: if *tcp { Protocol::Tcp } else { Protocol::Udp },
-        ..testing::named_port(&format!("p{port}{}", if *tcp { "t" } else { "u" }), *port)
-    });
+    let ports = offer
+        .ports
+        .iter()
+        .filter(|port| seen.insert(**port))
+        .map(|(port, tcp)| ServicePort {
+            protocol: if *tcp { Protocol::Tcp } else { Protocol::Udp },
+            ..testing::named_port(&format!("p{port}{}", if *tcp { "t" } else { "u" }), *port)
+        });
     let cluster = |index: &usize| CLUSTERS[*index].parse::<ClusterId>().unwrap();
     Export {
         first_seen: UnixMillis(offer.first_seen),
-        kind: if offer.headless { ExportKind::Headless } else { ExportKind::ClusterSetIp },
+        kind: if offer.headless {
+            ExportKind::Headless
+        } else {
+            ExportKind::ClusterSetIp
+        },
         ports: ports.collect(),
         scope: match &offer.scope {
             None => ExportScope::All,
             Some(named) => ExportScope::Clusters(named.iter().map(cluster).collect()),
         },
-        mtls: if offer.end_to_end { MtlsMode::EndToEnd { identities: [].into() } } else { MtlsMode::Gateway },
+        mtls: if offer.end_to_end {
+            MtlsMode::EndToEnd {
+                identities: [].into(),
+            }
+        } else {
+            MtlsMode::Gateway
+        },
         localities: vec![testing::locality(offer.ready, 2)],
         ..testing::export(CLUSTERS[offer.cluster], SERVICES[offer.service])
     }
 }
 
 /// The federation's view and the local view of the first cluster.
-pub(super) fn views(offers: &[Offer], joined: &[bool], alive: &[bool]) -> (FederationView, LocalView) {
+pub(super) fn views(
+    offers: &[Offer],
+    joined: &[bool],
+    alive: &[bool],
+) -> (FederationView, LocalView) {
     let mut view = FederationView::default();
     let mut local = LocalView::default();
-    for (index, name) in CLUSTERS.iter().enumerate().filter(|(index, _)| joined[*index]) {
+    for (index, name) in CLUSTERS
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| joined[*index])
+    {
         let mut cluster = fixture::cluster(&fixture::facts(name), u8::try_from(index).unwrap());
         if !alive[index] {
             cluster.lease = Lease::Expired { at: UnixMillis(5) };
@@ -93,7 +137,9 @@ pub(super) fn views(offers: &[Offer], joined: &[bool], alive: &[bool]) -> (Feder
         let export = export(offer);
         let own = offer.cluster == 0;
         if !own || offer.accepted {
-            let exporters = view.exports.get_or_insert_with(&export.service, Arc::default);
+            let exporters = view
+                .exports
+                .get_or_insert_with(&export.service, Arc::default);
             Arc::make_mut(exporters).insert(export.cluster.clone(), Arc::new(export.clone()));
         }
         if own && offer.offered {
@@ -105,10 +151,15 @@ pub(super) fn views(offers: &[Offer], joined: &[bool], alive: &[bool]) -> (Feder
                 )
             };
             let tcp = export.ports.iter().filter(|p| p.protocol == Protocol::Tcp);
-            let backends = tcp.flat_map(|port| (0..2).map(move |index| backend((index, port)))).collect();
+            let backends = tcp
+                .flat_map(|port| (0..2).map(move |index| backend((index, port))))
+                .collect();
             local.exports.insert(
                 export.service.clone(),
-                Arc::new(LocalExport { backends, ..LocalExport::new(export) }),
+                Arc::new(LocalExport {
+                    backends,
+                    ..LocalExport::new(export)
+                }),
             );
         }
     }

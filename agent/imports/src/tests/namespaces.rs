@@ -17,9 +17,19 @@ fn services_resolve_only_in_existing_namespaces() {
     let clusterset = Clusterset::new(&[("east", ""), ("west", EXPORT)]);
     let (mut planner, mut config) = (ImportPlanner::default(), config("east"));
     let mut names = |namespaces: Option<&[&str]>| {
-        config.namespaces = namespaces.map(|all| all.iter().map(|name| name.parse().unwrap()).collect());
+        config.namespaces =
+            namespaces.map(|all| all.iter().map(|name| name.parse().unwrap()).collect());
         let local = &clusterset.locals[&config.cluster];
-        planner.plan(&clusterset.view, local, &config, &FailoverContext::default()).dns.services.len()
+        planner
+            .plan(
+                &clusterset.view,
+                local,
+                &config,
+                &FailoverContext::default(),
+            )
+            .dns
+            .services
+            .len()
     };
     assert_eq!(names(None), 1);
     assert_eq!(names(Some(&["default"])), 0);

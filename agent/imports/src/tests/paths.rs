@@ -45,10 +45,24 @@ fn clusterset(east: Cluster, west: Cluster) -> Clusterset {
 }
 
 /// Plans with a cache that has an earlier plan.
-fn plan(all: &Clusterset, id: &str, uses_http_proxy: bool, failover: &FailoverContext) -> DesiredState {
-    let paths = LocalPaths { internal_addresses: [parse(INTERNAL)].into(), uses_http_proxy };
-    let (config, local, mut planner) =
-        (PlanConfig { paths, ..config(id) }, &all.locals[&parse(id)], ImportPlanner::default());
+fn plan(
+    all: &Clusterset,
+    id: &str,
+    uses_http_proxy: bool,
+    failover: &FailoverContext,
+) -> DesiredState {
+    let paths = LocalPaths {
+        internal_addresses: [parse(INTERNAL)].into(),
+        uses_http_proxy,
+    };
+    let (config, local, mut planner) = (
+        PlanConfig {
+            paths,
+            ..config(id)
+        },
+        &all.locals[&parse(id)],
+        ImportPlanner::default(),
+    );
     planner.plan(&all.view, local, &config, &FailoverContext::default());
     planner.plan(&all.view, local, &config, failover)
 }
@@ -58,28 +72,64 @@ fn addresses(plan: &DesiredState) -> [Vec<String>; 2] {
     let import = plan.clusterset.imports.values().next().unwrap();
     let of = |priorities: &[Priority]| {
         let endpoints = priorities.iter().flat_map(|priority| &priority.endpoints);
-        endpoints.flat_map(|endpoint| endpoint.addresses()).map(ToString::to_string).collect()
+        endpoints
+            .flat_map(|endpoint| endpoint.addresses())
+            .map(ToString::to_string)
+            .collect()
     };
     [of(&import.by_gateway), of(&import.port.priorities)]
 }
 
 #[test]
 fn relay_follows_the_direct_path_until_that_fails() {
-    let all = clusterset(testing::with_relays("east", &[]), testing::with_relays("west", &["south"]));
+    let all = clusterset(
+        testing::with_relays("east", &[]),
+        testing::with_relays("west", &["south"]),
+    );
     let direct = plan(&all, "east", false, &FailoverContext::default());
     assert_eq!(addresses(&direct), [[WEST, SOUTH]; 2]);
     let import = direct.clusterset.imports.values().next().unwrap();
-    let sni = import.port.endpoints().next().unwrap().remote.as_ref().unwrap().sni();
-    assert_eq!(ClusterTag::in_server_name(&sni), Some(ClusterTag::of(&parse("west"))));
+    let sni = import
+        .port
+        .endpoints()
+        .next()
+        .unwrap()
+        .remote
+        .as_ref()
+        .unwrap()
+        .sni();
+    assert_eq!(
+        ClusterTag::in_server_name(&sni),
+        Some(ClusterTag::of(&parse("west")))
+    );
 
     let unreachable = [(parse("west"), parse(WEST))].into();
-    let links = [(parse("west"), Link { relays: vec![parse("south")], ..Link::default() })].into();
-    let inputs = Arc::new(FailoverInputs { links, ..FailoverInputs::default() });
+    let links = [(
+        parse("west"),
+        Link {
+            relays: vec![parse("south")],
+            ..Link::default()
+        },
+    )]
+    .into();
+    let inputs = Arc::new(FailoverInputs {
+        links,
+        ..FailoverInputs::default()
+    });
     for failover in [
-        FailoverContext { unreachable, ..FailoverContext::default() },
-        FailoverContext { inputs, ..FailoverContext::default() },
+        FailoverContext {
+            unreachable,
+            ..FailoverContext::default()
+        },
+        FailoverContext {
+            inputs,
+            ..FailoverContext::default()
+        },
     ] {
-        assert_eq!(addresses(&plan(&all, "east", false, &failover)), [[SOUTH, WEST]; 2]);
+        assert_eq!(
+            addresses(&plan(&all, "east", false, &failover)),
+            [[SOUTH, WEST]; 2]
+        );
     }
 }
 
@@ -91,33 +141,60 @@ fn cluster_behind_nat_is_reached_at_the_local_gateways_or_at_a_relay() {
         (testing::behind_nat("east", &[]), vec![SOUTH]),
         (testing::cluster("east"), vec![]),
     ] {
-        let planned = plan(&clusterset(east, west()), "east", false, &FailoverContext::default());
+        let planned = plan(
+            &clusterset(east, west()),
+            "east",
+            false,
+            &FailoverContext::default(),
+        );
         assert_eq!(addresses(&planned), [expected.clone(), expected]);
     }
 }
 
 #[test]
 fn both_ends_of_a_reverse_session_agree() {
-    let all = clusterset(testing::with_relays("east", &[]), testing::behind_nat("west", &["south"]));
-    let [east, south, west] = ["east", "south", "west"]
-        .map(|id| plan(&all, id, false, &FailoverContext::default()).clusterset.paths);
-    assert_eq!(Vec::from_iter(west.reverse_to.keys().map(|id| id.as_str())), ["east", "south"]);
-    let is_relayed = [east, south].map(|paths| paths.reverse_cluster(&parse("west")).map(|it| it.is_relayed));
+    let all = clusterset(
+        testing::with_relays("east", &[]),
+        testing::behind_nat("west", &["south"]),
+    );
+    let [east, south, west] = ["east", "south", "west"].map(|id| {
+        plan(&all, id, false, &FailoverContext::default())
+            .clusterset
+            .paths
+    });
+    assert_eq!(
+        Vec::from_iter(west.reverse_to.keys().map(|id| id.as_str())),
+        ["east", "south"]
+    );
+    let is_relayed = [east, south].map(|paths| {
+        paths
+            .reverse_cluster(&parse("west"))
+            .map(|it| it.is_relayed)
+    });
     assert_eq!(is_relayed, [Some(false), Some(true)]);
 }
 
 #[test]
 fn only_exporters_are_probed_through_a_relay() {
-    let all = clusterset(testing::behind_nat("east", &["south"]), testing::behind_nat("west", &["south"]));
-    let probed =
-        |from, to| plan(&all, from, false, &FailoverContext::default()).clusterset.gateways[&parse(to)].len();
+    let all = clusterset(
+        testing::behind_nat("east", &["south"]),
+        testing::behind_nat("west", &["south"]),
+    );
+    let probed = |from, to| {
+        plan(&all, from, false, &FailoverContext::default())
+            .clusterset
+            .gateways[&parse(to)]
+            .len()
+    };
     assert_eq!([probed("east", "west"), probed("west", "east")], [1, 0]);
 }
 
 #[test]
 fn envoys_behind_an_http_proxy_connect_through_the_local_gateways() {
-    for (west, of_envoys) in [(testing::with_relays("west", &[]), INTERNAL), (testing::cluster("west"), WEST)]
-    {
+    for (west, of_envoys) in [
+        (testing::with_relays("west", &[]), INTERNAL),
+        (testing::cluster("west"), WEST),
+    ] {
         let planned = plan(
             &clusterset(testing::behind_nat("east", &[]), west),
             "east",

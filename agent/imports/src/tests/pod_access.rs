@@ -24,11 +24,22 @@ kind: ServiceExport\nmetadata: {{name: echo, namespace: demo}}"
 
 /// The plan of east. Both clusters export the service; `local` is the endpoint in east.
 fn plan_with(spec: &str, local: &str, mode: AddressMode, access: ServiceAccess) -> DesiredState {
-    let (east, west) = (echo(spec, local), echo(spec, "{addresses: [10.2.0.1], hostname: echo-0}"));
+    let (east, west) = (
+        echo(spec, local),
+        echo(spec, "{addresses: [10.2.0.1], hostname: echo-0}"),
+    );
     let clusterset = Clusterset::new(&[("east", &east), ("west", &west)]);
     let services = [("demo/echo".parse().unwrap(), access)].into();
-    let config = PlanConfig { pod_access: PodAccess { mode, services }, ..config("east") };
-    plan(&clusterset.view, &clusterset.locals[&facts("east").cluster], &config, &FailoverContext::default())
+    let config = PlanConfig {
+        pod_access: PodAccess { mode, services },
+        ..config("east")
+    };
+    plan(
+        &clusterset.view,
+        &clusterset.locals[&facts("east").cluster],
+        &config,
+        &FailoverContext::default(),
+    )
 }
 
 fn access(local_path: LocalPath) -> ServiceAccess {
@@ -48,11 +59,36 @@ fn texts(addresses: &[IpAddr]) -> Vec<String> {
 fn name_resolves_to_the_cluster_ip_if_the_mode_or_the_service_needs_it() {
     let (plain, sticky) = ("type: ClusterIP", "sessionAffinity: ClientIP");
     for (spec, mode, access, expected) in [
-        (plain, AddressMode::Vip, access(LocalPath::Gateway), Some(VIP)),
-        (plain, AddressMode::Vip, access(LocalPath::BecomingDirect), Some(CLUSTER_IP)),
-        (sticky, AddressMode::Vip, access(LocalPath::Gateway), Some(CLUSTER_IP)),
-        (sticky, AddressMode::Vip, ServiceAccess::default(), Some(VIP)),
-        (plain, CLUSTER_IPS, access(LocalPath::Gateway), Some(CLUSTER_IP)),
+        (
+            plain,
+            AddressMode::Vip,
+            access(LocalPath::Gateway),
+            Some(VIP),
+        ),
+        (
+            plain,
+            AddressMode::Vip,
+            access(LocalPath::BecomingDirect),
+            Some(CLUSTER_IP),
+        ),
+        (
+            sticky,
+            AddressMode::Vip,
+            access(LocalPath::Gateway),
+            Some(CLUSTER_IP),
+        ),
+        (
+            sticky,
+            AddressMode::Vip,
+            ServiceAccess::default(),
+            Some(VIP),
+        ),
+        (
+            plain,
+            CLUSTER_IPS,
+            access(LocalPath::Gateway),
+            Some(CLUSTER_IP),
+        ),
         // A client would cache a VIP that leads nowhere.
         (plain, CLUSTER_IPS, ServiceAccess::default(), None),
     ] {
@@ -75,36 +111,75 @@ fn clients_of_isolated_pods_get_no_address_of_another_family() {
         };
         access.addresses(CLUSTER_IPS, Vec::new(), false)
     };
-    assert_eq!((addresses(None), addresses(Some(IpFamily::IPv6))), (vec![v4, v6], vec![v6]));
+    assert_eq!(
+        (addresses(None), addresses(Some(IpFamily::IPv6))),
+        (vec![v4, v6], vec![v6])
+    );
 }
 
 #[test]
 fn proxies_know_both_addresses_and_gateways_get_only_the_vip() {
-    let clusterset =
-        plan_with("type: ClusterIP", "", AddressMode::Vip, access(LocalPath::Gateway)).clusterset;
-    assert_eq!(texts(&clusterset.imports.values().next().unwrap().port.vip), [VIP, CLUSTER_IP]);
+    let clusterset = plan_with(
+        "type: ClusterIP",
+        "",
+        AddressMode::Vip,
+        access(LocalPath::Gateway),
+    )
+    .clusterset;
     assert_eq!(
-        texts(&GatewayEncoder::default().encode(&clusterset).egress.values().next().unwrap().vip),
+        texts(&clusterset.imports.values().next().unwrap().port.vip),
+        [VIP, CLUSTER_IP]
+    );
+    assert_eq!(
+        texts(
+            &GatewayEncoder::default()
+                .encode(&clusterset)
+                .egress
+                .values()
+                .next()
+                .unwrap()
+                .vip
+        ),
         [VIP]
     );
 }
 
 #[test]
 fn clients_reach_isolated_pods_directly_and_other_clusters_through_the_gateways() {
-    let (ready, unready) = ("{addresses: [10.1.0.1]}", "{addresses: [10.1.0.1], conditions: {ready: false}}");
+    let (ready, unready) = (
+        "{addresses: [10.1.0.1]}",
+        "{addresses: [10.1.0.1], conditions: {ready: false}}",
+    );
     for (local, path, direct, through_gateways) in [
         (ready, LocalPath::Gateway, vec![], vec!["east", "west"]),
-        (ready, LocalPath::BecomingDirect, vec!["10.1.0.1:8080"], vec!["east", "west"]),
-        (ready, LocalPath::Direct, vec!["10.1.0.1:8080"], vec!["west"]),
+        (
+            ready,
+            LocalPath::BecomingDirect,
+            vec!["10.1.0.1:8080"],
+            vec!["east", "west"],
+        ),
+        (
+            ready,
+            LocalPath::Direct,
+            vec!["10.1.0.1:8080"],
+            vec!["west"],
+        ),
         (unready, LocalPath::Direct, vec![], vec!["west"]),
     ] {
         let plan = plan_with("type: ClusterIP", local, CLUSTER_IPS, access(path));
         let pods = plan.direct.values().flat_map(|pods| pods.iter());
-        let pods = pods.flat_map(|pod| pod.ports.values().map(|port| format!("{}:{port}", pod.address)));
+        let pods = pods.flat_map(|pod| {
+            pod.ports
+                .values()
+                .map(|port| format!("{}:{port}", pod.address))
+        });
         assert_eq!(Vec::from_iter(pods), direct, "{local} {path:?}");
         let gateway = GatewayEncoder::default().encode(&plan.clusterset);
-        let targets =
-            gateway.egress.values().flat_map(|port| port.groups.iter()).flat_map(|group| &group.targets);
+        let targets = gateway
+            .egress
+            .values()
+            .flat_map(|port| port.groups.iter())
+            .flat_map(|group| &group.targets);
         assert_eq!(
             Vec::from_iter(targets.map(|target| target.cluster.as_str())),
             through_gateways,
@@ -119,18 +194,31 @@ fn headless_import_lists_the_endpoints_of_its_dns_records() {
     assert!(direct(AddressMode::Vip).is_empty());
     let endpoints = direct(CLUSTER_IPS).into_values().next().unwrap();
     assert_eq!(
-        Vec::from_iter(endpoints.iter().map(|endpoint| endpoint.hostname.as_deref())),
+        Vec::from_iter(
+            endpoints
+                .iter()
+                .map(|endpoint| endpoint.hostname.as_deref())
+        ),
         [Some("echo-0-west")]
     );
 }
 
 #[test]
 fn names_resolve_to_vips_beside_an_earlier_release() {
-    let (id, vips) = ("demo/echo".parse().unwrap(), vec!["247.240.0.1".parse().unwrap()]);
+    let (id, vips) = (
+        "demo/echo".parse().unwrap(),
+        vec!["247.240.0.1".parse().unwrap()],
+    );
     let services = [(id, access(LocalPath::Direct))].into();
-    let earlier =
-        PodAccess { mode: AddressMode::ClusterIp { keep_vips: false }, services }.for_earlier_release();
+    let earlier = PodAccess {
+        mode: AddressMode::ClusterIp { keep_vips: false },
+        services,
+    }
+    .for_earlier_release();
     let echo = earlier.services.values().next().unwrap();
     assert_eq!(echo.addresses(earlier.mode, vips.clone(), true), vips);
-    assert_eq!((echo.local_path, echo.cluster_ips.len()), (LocalPath::Gateway, 1));
+    assert_eq!(
+        (echo.local_path, echo.cluster_ips.len()),
+        (LocalPath::Gateway, 1)
+    );
 }

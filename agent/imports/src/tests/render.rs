@@ -14,7 +14,14 @@ pub(super) fn local(view: &LocalView) -> String {
     let mut out = String::new();
     for (id, own) in &view.exports {
         let e = &own.export;
-        writeln!(out, "export {id} {:?} {} {}", e.kind, scope(&e.scope), mtls(&e.mtls)).unwrap();
+        writeln!(
+            out,
+            "export {id} {:?} {} {}",
+            e.kind,
+            scope(&e.scope),
+            mtls(&e.mtls)
+        )
+        .unwrap();
         for p in &e.ports {
             let name = p.name.as_ref().map_or("-", |n| n.as_str());
             let app = p.app_protocol.as_deref().unwrap_or("-");
@@ -22,15 +29,25 @@ pub(super) fn local(view: &LocalView) -> String {
         }
         writeln!(out, "  affinity {:?}", e.session_affinity).unwrap();
         for (what, map) in [("label", &e.labels), ("annotation", &e.annotations)] {
-            map.iter().for_each(|(key, value)| writeln!(out, "  {what} {key}={value}").unwrap());
+            map.iter()
+                .for_each(|(key, value)| writeln!(out, "  {what} {key}={value}").unwrap());
         }
         for l in &e.localities {
             let zone = l.zone.as_ref().map_or("-", |z| z.as_str());
             writeln!(out, "  locality {zone} {}/{} ready", l.ready, l.total).unwrap();
         }
         for p in &e.endpoints {
-            let (name, zone) = (p.hostname.as_ref().map_or("-", |n| n.as_str()), zone(p.zone.as_ref()));
-            writeln!(out, "  endpoint {} {name} zone {zone} {}", p.address, ready(p.ready)).unwrap();
+            let (name, zone) = (
+                p.hostname.as_ref().map_or("-", |n| n.as_str()),
+                zone(p.zone.as_ref()),
+            );
+            writeln!(
+                out,
+                "  endpoint {} {name} zone {zone} {}",
+                p.address,
+                ready(p.ready)
+            )
+            .unwrap();
         }
         for b in &own.backends {
             writeln!(
@@ -67,23 +84,48 @@ pub(super) fn desired(desired: &DesiredState) -> String {
             writeln!(out, "  port {name} {:?} {}", p.protocol, p.port).unwrap();
         }
     }
-    let GatewayConfig { ingress, egress, udp_ingress, udp_egress, .. } =
-        &GatewayEncoder::default().encode(&desired.clusterset);
+    let GatewayConfig {
+        ingress,
+        egress,
+        udp_ingress,
+        udp_egress,
+        ..
+    } = &GatewayEncoder::default().encode(&desired.clusterset);
     let udp = udp_ingress.iter().map(|port| ("/UDP", port));
     for (protocol, (id, route)) in ingress.iter().map(|port| ("", port)).chain(udp) {
-        let how = if route.end_to_end { "relay" } else { "terminate mTLS" };
+        let how = if route.end_to_end {
+            "relay"
+        } else {
+            "terminate mTLS"
+        };
         writeln!(out, "ingress {id}{protocol} {how} {}", scope(&route.scope)).unwrap();
-        route.endpoints.iter().for_each(|address| writeln!(out, "  to {address}").unwrap());
+        route
+            .endpoints
+            .iter()
+            .for_each(|address| writeln!(out, "  to {address}").unwrap());
     }
     let udp = udp_egress.iter().map(|port| ("/UDP", port));
     for (protocol, (id, port)) in egress.iter().map(|port| ("", port)).chain(udp) {
-        writeln!(out, "egress {id}{protocol} at {:?} protocol {:?}", port.vip, port.app).unwrap();
+        writeln!(
+            out,
+            "egress {id}{protocol} at {:?} protocol {:?}",
+            port.vip, port.app
+        )
+        .unwrap();
         for (index, group) in port.groups.iter().enumerate() {
-            group.targets.iter().for_each(|t| writeln!(out, "  {index}: {}", target(t)).unwrap());
+            group
+                .targets
+                .iter()
+                .for_each(|t| writeln!(out, "  {index}: {}", target(t)).unwrap());
         }
     }
     for (domain, cluster) in &desired.clusterset.trust.cluster_domains {
-        let bundle = desired.clusterset.trust.bundles.get(domain).map(|b| &b.authorities);
+        let bundle = desired
+            .clusterset
+            .trust
+            .bundles
+            .get(domain)
+            .map(|b| &b.authorities);
         writeln!(out, "domain {domain} of {cluster} bundle {bundle:?}").unwrap();
     }
     out
@@ -92,9 +134,17 @@ pub(super) fn desired(desired: &DesiredState) -> String {
 fn target(t: &Target) -> String {
     let via = match &t.via {
         Via::Plain => "plain".to_owned(),
-        Via::Mtls { sni, trust_domain, expect } => {
+        Via::Mtls {
+            sni,
+            trust_domain,
+            expect,
+        } => {
             let expect = match expect {
-                ExpectedPeer::OneOf(ids) => ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "),
+                ExpectedPeer::OneOf(ids) => ids
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect::<Vec<_>>()
+                    .join(" "),
                 ExpectedPeer::AnyOfNamespace(namespace) => format!("any of ns {namespace}"),
             };
             format!("mTLS of {trust_domain}\n       SNI {sni}\n       peer {expect}")

@@ -22,14 +22,27 @@ addressType: IPv4\nports: [{{port: 8080}}]\nendpoints: [{{addresses: [10.1.0.1]}
 kind: ServiceExport\nmetadata: {{name: {name}, namespace: demo, annotations: {{isthmus.dev/capacity: 100rps}}}}\n"
         )
     };
-    let yaml = format!("{{kind: Namespace, metadata: {{name: demo}}}}\n{}{}", service("a"), service("b"));
+    let yaml = format!(
+        "{{kind: Namespace, metadata: {{name: demo}}}}\n{}{}",
+        service("a"),
+        service("b")
+    );
     Clusterset::new(&[("east", &yaml), ("south", &yaml), ("west", &yaml)])
 }
 
 fn load(demand: u32, room_in_west: Option<u32>) -> FailoverContext {
-    let room = room_in_west.iter().map(|room| (parse("west"), Utilization(*room))).collect();
-    let load = ClientLoad { demand: Rate::per_second(demand), room };
-    FailoverContext { loads: Arc::new([(parse("demo/a"), load)].into()), ..FailoverContext::default() }
+    let room = room_in_west
+        .iter()
+        .map(|room| (parse("west"), Utilization(*room)))
+        .collect();
+    let load = ClientLoad {
+        demand: Rate::per_second(demand),
+        room,
+    };
+    FailoverContext {
+        loads: Arc::new([(parse("demo/a"), load)].into()),
+        ..FailoverContext::default()
+    }
 }
 
 fn import<'a>(plan: &'a DesiredState, port: &str) -> &'a Arc<ImportedPort> {
@@ -38,8 +51,11 @@ fn import<'a>(plan: &'a DesiredState, port: &str) -> &'a Arc<ImportedPort> {
 
 /// The percentages of east, south and west in the first priority.
 fn percentages(priorities: &[Priority]) -> [u32; 3] {
-    let weights: BTreeMap<_, _> =
-        priorities[0].endpoints.iter().map(|it| (it.cluster.as_str(), it.weight)).collect();
+    let weights: BTreeMap<_, _> = priorities[0]
+        .endpoints
+        .iter()
+        .map(|it| (it.cluster.as_str(), it.weight))
+        .collect();
     let total: u32 = weights.values().sum();
     ["east", "south", "west"].map(|id| (weights.get(id).unwrap_or(&0) * 100 + total / 2) / total)
 }
@@ -47,19 +63,43 @@ fn percentages(priorities: &[Priority]) -> [u32; 3] {
 #[test]
 fn load_changes_only_the_weights_of_its_own_service() {
     let (all, mut planner) = (clusterset(), ImportPlanner::default());
-    let mut plan =
-        |failover| planner.plan(&all.view, &all.locals[&parse("east")], &config("east"), &failover);
+    let mut plan = |failover| {
+        planner.plan(
+            &all.view,
+            &all.locals[&parse("east")],
+            &config("east"),
+            &failover,
+        )
+    };
     let idle = plan(FailoverContext::default());
-    for (demand, room, expected) in
-        [(170, None, [50, 25, 25]), (170, Some(170_000), [50, 40, 10]), (85, None, [100, 0, 0])]
-    {
+    for (demand, room, expected) in [
+        (170, None, [50, 25, 25]),
+        (170, Some(170_000), [50, 40, 10]),
+        (85, None, [100, 0, 0]),
+    ] {
         let loaded = plan(load(demand, room));
         let (port, spills_over) = (import(&loaded, "demo/a:80"), expected[0] < 100);
-        assert_eq!([percentages(&port.by_gateway), percentages(&port.port.priorities)], [expected; 2]);
+        assert_eq!(
+            [
+                percentages(&port.by_gateway),
+                percentages(&port.port.priorities)
+            ],
+            [expected; 2]
+        );
         let (local, remote_share) = (Some(Rate::per_second(100)), 1_000 - 10 * expected[0]);
-        assert_eq!(loaded.capacities[&parse("demo/a")], CapacityUse { local, remote_share, spills_over });
+        assert_eq!(
+            loaded.capacities[&parse("demo/a")],
+            CapacityUse {
+                local,
+                remote_share,
+                spills_over
+            }
+        );
         assert_eq!(port.spills_over, spills_over);
-        assert!(Arc::ptr_eq(import(&loaded, "demo/b:80"), import(&idle, "demo/b:80")));
+        assert!(Arc::ptr_eq(
+            import(&loaded, "demo/b:80"),
+            import(&idle, "demo/b:80")
+        ));
         assert!(Arc::ptr_eq(&loaded.dns, &idle.dns));
     }
 }
@@ -68,11 +108,24 @@ fn load_changes_only_the_weights_of_its_own_service() {
 #[test]
 fn clients_that_connect_directly_keep_the_local_pods_under_overload() {
     let (all, mut config) = (clusterset(), config("east"));
-    let access = ServiceAccess { local_path: LocalPath::Direct, ..ServiceAccess::default() };
+    let access = ServiceAccess {
+        local_path: LocalPath::Direct,
+        ..ServiceAccess::default()
+    };
     config.pod_access.services.insert(parse("demo/a"), access);
-    let direct =
-        |demand| crate::plan(&all.view, &all.locals[&parse("east")], &config, &load(demand, None)).direct;
-    assert_eq!((direct(100_000), direct(0)[&parse("demo/a")].len()), (direct(0), 1));
+    let direct = |demand| {
+        crate::plan(
+            &all.view,
+            &all.locals[&parse("east")],
+            &config,
+            &load(demand, None),
+        )
+        .direct
+    };
+    assert_eq!(
+        (direct(100_000), direct(0)[&parse("demo/a")].len()),
+        (direct(0), 1)
+    );
 }
 
 #[test]
@@ -80,11 +133,26 @@ fn drain_of_a_service_impairs_only_that_service_and_reaches_the_gateways_when_co
     let (mut all, scope) = (clusterset(), parse::<DrainScope>("demo/a"));
     for (percent, expected) in [(50, [50, 25, 25]), (0, [0, 50, 50])] {
         let east = all.view.clusters.get_mut(&parse("east")).unwrap();
-        east.partial_traffic.insert(scope.clone(), Traffic::percent(percent));
+        east.partial_traffic
+            .insert(scope.clone(), Traffic::percent(percent));
         let plan = all.plan("east");
-        assert_eq!(percentages(&import(&plan, "demo/a:80").by_gateway), expected);
-        assert_eq!(["demo/a:80", "demo/b:80"].map(|port| import(&plan, port).impaired.len()), [1, 0]);
-        let drains = Vec::from_iter(plan.clusterset.drains.iter().map(|(scope, it)| (scope, it.closes)));
-        assert_eq!(drains, Vec::from_iter((percent == 0).then_some((&scope, false))));
+        assert_eq!(
+            percentages(&import(&plan, "demo/a:80").by_gateway),
+            expected
+        );
+        assert_eq!(
+            ["demo/a:80", "demo/b:80"].map(|port| import(&plan, port).impaired.len()),
+            [1, 0]
+        );
+        let drains = Vec::from_iter(
+            plan.clusterset
+                .drains
+                .iter()
+                .map(|(scope, it)| (scope, it.closes)),
+        );
+        assert_eq!(
+            drains,
+            Vec::from_iter((percent == 0).then_some((&scope, false)))
+        );
     }
 }

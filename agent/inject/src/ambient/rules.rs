@@ -19,7 +19,8 @@ pub const MARKER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 6), 
 pub const REMOVE: &str = "add table inet isthmus-ambient\ndelete table inet isthmus-ambient\n";
 
 /// Connections from before the rules are new to connection tracking too, and must not be redirected.
-const ONLY_SYN: &str = "    meta l4proto != tcp return\n    tcp flags & (syn | ack) != syn return\n";
+const ONLY_SYN: &str =
+    "    meta l4proto != tcp return\n    tcp flags & (syn | ack) != syn return\n";
 
 /// The secret by which a pod recognizes the connections of the kubelet.
 ///
@@ -58,12 +59,25 @@ pub fn owned_copy(redirection: &Redirection<'_>) -> String {
 }
 
 fn chains(
-    Redirection { options, inbound_port, outbound_port, probe_secret, probe_ports }: &Redirection<'_>,
+    Redirection {
+        options,
+        inbound_port,
+        outbound_port,
+        probe_secret,
+        probe_ports,
+    }: &Redirection<'_>,
 ) -> String {
     let probes = probe_secret.iter().map(|ProbeSecret(first, second)| {
-        except(&format!("tcp ackseq {first} tcp urgptr {second} tcp dport"), probe_ports.iter())
+        except(
+            &format!("tcp ackseq {first} tcp urgptr {second} tcp dport"),
+            probe_ports.iter(),
+        )
     });
-    let inbound = format!("{ONLY_SYN}{}{}", probes.collect::<String>(), inbound_exceptions(options));
+    let inbound = format!(
+        "{ONLY_SYN}{}{}",
+        probes.collect::<String>(),
+        inbound_exceptions(options)
+    );
     let outbound = format!(
         "{ONLY_SYN}    meta skuid 0 meta mark {TO_PEER} return\n    oifname \"lo\" return\n{}",
         outbound_exceptions(options)
@@ -107,7 +121,9 @@ pub fn hold() -> String {
 
 /// Redirects nothing. Open connections still need the translation of addresses and connection tracking, which one chain keeps active.
 pub fn release() -> String {
-    pod_table("  chain open {\n    type nat hook output priority -100\n    ct state new return\n  }\n")
+    pod_table(
+        "  chain open {\n    type nat hook output priority -100\n    ct state new return\n  }\n",
+    )
 }
 
 /// The rules of the node: the connections of its root processes to these addresses get the secret of the pod.

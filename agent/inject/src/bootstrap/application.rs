@@ -8,7 +8,8 @@ use crate::capture::TO_APPLICATION;
 /// Marks the connections of a cluster, so that the redirection leaves them alone.
 pub(super) fn cluster(cluster: Value) -> Value {
     // `SOL_SOCKET` and `SO_PRIORITY` on Linux.
-    let priority = json!({ "socket_options": [{ "level": 1, "name": 12, "int_value": TO_APPLICATION }] });
+    let priority =
+        json!({ "socket_options": [{ "level": 1, "name": 12, "int_value": TO_APPLICATION }] });
     with(cluster, "upstream_bind_config", priority)
 }
 

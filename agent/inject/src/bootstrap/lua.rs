@@ -4,8 +4,11 @@ use serde_json::{Value, json};
 
 /// The configuration of a filter. The script has no comments, because it is part of each pod.
 pub(super) fn config(constants: &str, script: &str) -> Value {
-    let code: Vec<&str> =
-        script.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("--")).collect();
+    let code: Vec<&str> = script
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with("--"))
+        .collect();
     json!({ "default_source_code": { "inline_string": format!("{constants} {}", code.join(" ")) } })
 }
 

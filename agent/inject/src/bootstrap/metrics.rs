@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{ADMIN, METRICS_PORT, application, filter, http_listener, lua, manager, static_cluster};
+use super::{
+    ADMIN, METRICS_PORT, application, filter, http_listener, lua, manager, static_cluster,
+};
 use crate::as_object;
 use crate::scrape::{self, ScrapeTarget};
 
@@ -37,8 +39,13 @@ pub(super) fn listener(targets: &[ScrapeTarget]) -> Value {
         )
     });
     let route = |path: &str, target: String| json!({ "match": { "path": path }, "route": { "cluster": ADMIN, "timeout": "0s", "prefix_rewrite": target } });
-    let encode =
-        |c: char| if c.is_ascii_alphanumeric() { c.to_string() } else { format!("%{:02X}", u32::from(c)) };
+    let encode = |c: char| {
+        if c.is_ascii_alphanumeric() {
+            c.to_string()
+        } else {
+            format!("%{:02X}", u32::from(c))
+        }
+    };
     let selected: String = FILTER.chars().map(encode).collect();
     let routes = json!({ "virtual_hosts": [{
         "name": ADMIN,
@@ -47,15 +54,21 @@ pub(super) fn listener(targets: &[ScrapeTarget]) -> Value {
         "request_headers_to_remove": ["accept"],
         "routes": [route(ALL_STATS, ALL_STATS.to_owned()), route(scrape::PATH, format!("{ALL_STATS}?filter={selected}&"))],
     }] });
-    let mut manager = manager(ADMIN, ALL_STATS, merge.into_iter().chain([labels]).collect());
+    let mut manager = manager(
+        ADMIN,
+        ALL_STATS,
+        merge.into_iter().chain([labels]).collect(),
+    );
     as_object(&mut manager).insert("route_config".to_owned(), routes);
     with_buffer_limit(http_listener("metrics", METRICS_PORT, &manager))
 }
 
 /// Makes Envoy read, rewrite and send a page in small pieces. It would keep the memory of larger buffers.
 pub(super) fn with_buffer_limit(mut listener_or_cluster: Value) -> Value {
-    as_object(&mut listener_or_cluster)
-        .insert("per_connection_buffer_limit_bytes".to_owned(), (16 * 1024).into());
+    as_object(&mut listener_or_cluster).insert(
+        "per_connection_buffer_limit_bytes".to_owned(),
+        (16 * 1024).into(),
+    );
     listener_or_cluster
 }
 

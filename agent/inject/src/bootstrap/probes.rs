@@ -25,11 +25,17 @@ pub(super) fn listeners(probes: &[Probe]) -> impl Iterator<Item = Value> {
         let manager = match &probe.check {
             Check::Http { path, tls } => {
                 let scheme = if *tls { "https" } else { "http" };
-                let constants =
-                    format!("local SCHEME, PORT, PATH = '{scheme}', {}, {}", probe.target, lua::quote(path));
+                let constants = format!(
+                    "local SCHEME, PORT, PATH = '{scheme}', {}, {}",
+                    probe.target,
+                    lua::quote(path)
+                );
                 let script = lua::config(&constants, SCRIPT);
-                let mut manager =
-                    manager(&name, "/", vec![filter("envoy.filters.http.lua", "lua.v3.Lua", script)]);
+                let mut manager = manager(
+                    &name,
+                    "/",
+                    vec![filter("envoy.filters.http.lua", "lua.v3.Lua", script)],
+                );
                 // The script answers all requests, and a hook can take as long as the grace period of its pod.
                 as_object(&mut manager).extend([
                     ("route_config".to_owned(), json!({})),
@@ -47,7 +53,11 @@ pub(super) fn listeners(probes: &[Probe]) -> impl Iterator<Item = Value> {
                 manager(
                     &name,
                     "/",
-                    vec![filter("envoy.filters.http.health_check", "health_check.v3.HealthCheck", config)],
+                    vec![filter(
+                        "envoy.filters.http.health_check",
+                        "health_check.v3.HealthCheck",
+                        config,
+                    )],
                 )
             }
         };
@@ -61,12 +71,14 @@ pub(super) fn clusters(probes: &[Probe]) -> impl Iterator<Item = Value> {
         let to_port = || static_cluster(&name(port), "$(POD_IP)", probe.target);
         match probe.check {
             Check::Http { .. } => clusters.extend(http_clusters()),
-            Check::Grpc => {
-                clusters.extend([(name(port), with_protocol(to_port(), "http2_protocol_options"))])
-            }
-            Check::Tcp { period_seconds } => {
-                clusters.extend([(name(port), with(to_port(), "health_checks", tcp_check(period_seconds)))])
-            }
+            Check::Grpc => clusters.extend([(
+                name(port),
+                with_protocol(to_port(), "http2_protocol_options"),
+            )]),
+            Check::Tcp { period_seconds } => clusters.extend([(
+                name(port),
+                with(to_port(), "health_checks", tcp_check(period_seconds)),
+            )]),
         }
     }
     clusters.into_values().map(application::cluster)
@@ -91,7 +103,13 @@ fn http_clusters() -> [(String, Value); 2] {
             "common_tls_context": { "tls_params": { "tls_maximum_protocol_version": "TLSv1_3" } },
         },
     });
-    [(HTTP.to_owned(), cluster(HTTP)), (HTTPS.to_owned(), with(cluster(HTTPS), "transport_socket", tls))]
+    [
+        (HTTP.to_owned(), cluster(HTTP)),
+        (
+            HTTPS.to_owned(),
+            with(cluster(HTTPS), "transport_socket", tls),
+        ),
+    ]
 }
 
 /// An open port gets as many connections as from a kubelet. A closed one is checked every second.

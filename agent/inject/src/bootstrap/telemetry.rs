@@ -13,7 +13,14 @@ const SPAN_BATCH: u32 = 64;
 pub(super) fn enable(bootstrap: &mut Value, application: &str) {
     // Kubernetes must not find variables in a label.
     let is_usable = !application.is_empty() && !application.contains('$');
-    let service = format!("{}.$(POD_NAMESPACE)", if is_usable { application } else { "$(SERVICE_ACCOUNT)" });
+    let service = format!(
+        "{}.$(POD_NAMESPACE)",
+        if is_usable {
+            application
+        } else {
+            "$(SERVICE_ACCOUNT)"
+        }
+    );
     object(bootstrap, "node").insert("cluster".to_owned(), service.into());
     as_object(bootstrap).insert("stats_eviction_interval".to_owned(), SERIES_EXPIRY.into());
     let additions = [
@@ -23,7 +30,11 @@ pub(super) fn enable(bootstrap: &mut Value, application: &str) {
             "tracing.opentelemetry.min_flush_spans",
             json!(SPAN_BATCH),
         ),
-        ("/layered_runtime/layers/0/static_layer", "tracing.zipkin.min_flush_spans", json!(SPAN_BATCH)),
+        (
+            "/layered_runtime/layers/0/static_layer",
+            "tracing.zipkin.min_flush_spans",
+            json!(SPAN_BATCH),
+        ),
     ];
     for (section, key, value) in additions {
         if let Some(section) = bootstrap.pointer_mut(section) {

@@ -1,7 +1,8 @@
 //! What keeps an ingress gateway with several pods reachable when a node is drained or fails.
 
 use k8s_openapi::api::core::v1::{
-    Affinity, PodAffinityTerm, PodAntiAffinity, PodSpec, TopologySpreadConstraint, WeightedPodAffinityTerm,
+    Affinity, PodAffinityTerm, PodAntiAffinity, PodSpec, TopologySpreadConstraint,
+    WeightedPodAffinityTerm,
 };
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -16,11 +17,16 @@ impl GatewayPods {
     }
 
     pub(super) fn replicas(&self) -> u16 {
-        self.parameters.replicas.unwrap_or_else(|| self.exposure.replicas.get())
+        self.parameters
+            .replicas
+            .unwrap_or_else(|| self.exposure.replicas.get())
     }
 
     fn pods(&self) -> Option<LabelSelector> {
-        Some(LabelSelector { match_labels: Some(self.selector()), match_expressions: None })
+        Some(LabelSelector {
+            match_labels: Some(self.selector()),
+            match_expressions: None,
+        })
     }
 
     /// Spreads the pods over nodes and zones. Zones use an affinity, because a spread constraint ignores all nodes without a zone.
@@ -38,7 +44,10 @@ impl GatewayPods {
             label_selector: self.pods(),
             ..Default::default()
         };
-        let preferred = Some(vec![WeightedPodAffinityTerm { weight: 50, pod_affinity_term: zones }]);
+        let preferred = Some(vec![WeightedPodAffinityTerm {
+            weight: 50,
+            pod_affinity_term: zones,
+        }]);
         let zones = PodAntiAffinity {
             preferred_during_scheduling_ignored_during_execution: preferred,
             ..Default::default()
@@ -46,9 +55,10 @@ impl GatewayPods {
         PodSpec {
             priority_class_name: self.exposure.priority_class.clone(),
             topology_spread_constraints: self.is_replicated().then(|| vec![nodes]),
-            affinity: self
-                .is_replicated()
-                .then(|| Affinity { pod_anti_affinity: Some(zones), ..Default::default() }),
+            affinity: self.is_replicated().then(|| Affinity {
+                pod_anti_affinity: Some(zones),
+                ..Default::default()
+            }),
             ..Default::default()
         }
     }
@@ -62,6 +72,12 @@ impl GatewayPods {
             min_available: None,
         };
         let metadata = self.metadata(self.deployment.clone());
-        self.is_replicated().then(|| json!(PodDisruptionBudget { metadata, spec: Some(spec), status: None }))
+        self.is_replicated().then(|| {
+            json!(PodDisruptionBudget {
+                metadata,
+                spec: Some(spec),
+                status: None
+            })
+        })
     }
 }

@@ -34,6 +34,11 @@ pub(super) fn hook() -> LifecycleHandler {
         "--log-level",
         "error",
     ];
-    let exec = ExecAction { command: Some(command.map(String::from).into()) };
-    LifecycleHandler { exec: Some(exec), ..Default::default() }
+    let exec = ExecAction {
+        command: Some(command.map(String::from).into()),
+    };
+    LifecycleHandler {
+        exec: Some(exec),
+        ..Default::default()
+    }
 }

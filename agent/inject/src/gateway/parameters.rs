@@ -58,7 +58,13 @@ pub struct DeclaredPort {
 impl DeclaredPort {
     /// A port with the defaults.
     pub fn new(port: NonZeroU16) -> Self {
-        Self { port, target_port: None, name: None, node_port: None, app_protocol: None }
+        Self {
+            port,
+            target_port: None,
+            name: None,
+            node_port: None,
+            app_protocol: None,
+        }
     }
 
     /// The port of the pods.
@@ -98,11 +104,15 @@ impl Parameters {
     /// With the first field that is invalid or not supported.
     pub fn from_patches(data: &BTreeMap<String, String>) -> Result<Self, String> {
         if data.len() > MAX_KEYS {
-            return Err(format!("has more than {MAX_KEYS} keys; only deployment and service are supported"));
+            return Err(format!(
+                "has more than {MAX_KEYS} keys; only deployment and service are supported"
+            ));
         }
         let patches = data.iter().map(|(key, text)| match parse_yaml(text) {
             Some(patch) => Ok((key.clone(), patch)),
-            None => Err(format!("has invalid YAML in the key {key}, or more than 1,000 values or 64 KiB")),
+            None => Err(format!(
+                "has invalid YAML in the key {key}, or more than 1,000 values or 64 KiB"
+            )),
         });
         let mut fields = Fields(patches.collect::<Result<Map<String, Value>, _>>()?.into());
         let pod = "/deployment/spec/template/spec";
@@ -111,17 +121,23 @@ impl Parameters {
         }
         let parameters = Self {
             replicas: fields.take("/deployment/spec/replicas"),
-            resources: fields.take(&format!("{pod}/containers/0/resources")).unwrap_or_default(),
+            resources: fields
+                .take(&format!("{pod}/containers/0/resources"))
+                .unwrap_or_default(),
             node_selector: fields.take(&format!("{pod}/nodeSelector")),
             service_type: fields.take("/service/spec/type"),
-            service_annotations: fields.take("/service/metadata/annotations").unwrap_or_default(),
+            service_annotations: fields
+                .take("/service/metadata/annotations")
+                .unwrap_or_default(),
             address: fields.take("/service/spec/loadBalancerIP"),
             external_traffic_policy: fields.take("/service/spec/externalTrafficPolicy"),
             load_balancer_class: fields.take("/service/spec/loadBalancerClass"),
             load_balancer_source_ranges: fields.take("/service/spec/loadBalancerSourceRanges"),
         };
         fields.rest().first().map_or(Ok(parameters), |field| {
-            Err(format!("has the field {field}, which is invalid or not supported"))
+            Err(format!(
+                "has the field {field}, which is invalid or not supported"
+            ))
         })
     }
 }

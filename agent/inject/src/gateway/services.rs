@@ -82,9 +82,10 @@ impl Exposure {
     /// The GatewayClasses that the agent creates.
     pub fn classes(&self) -> Vec<&'static str> {
         let mut classes = Vec::new();
-        for (is_enabled, [own, of_istio]) in
-            [(self.enabled, ["isthmus", "istio"]), (self.waypoints, WAYPOINT_CLASSES)]
-        {
+        for (is_enabled, [own, of_istio]) in [
+            (self.enabled, ["isthmus", "istio"]),
+            (self.waypoints, WAYPOINT_CLASSES),
+        ] {
             if is_enabled {
                 classes.push(own);
             }
@@ -98,12 +99,20 @@ impl Exposure {
     /// The published ports of a gateway. Of several with the same number, the first applies.
     pub fn ports_of(&self, gateway: &DeclaredGateway) -> Vec<DeclaredPort> {
         let default = |port: &u16| {
-            let target = PORTS_OF_ISTIO.iter().find(|(published, _)| published == port);
+            let target = PORTS_OF_ISTIO
+                .iter()
+                .find(|(published, _)| published == port);
             let target_port = target.and_then(|(_, target)| NonZeroU16::new(*target));
-            Some(DeclaredPort { target_port, ..DeclaredPort::new(NonZeroU16::new(*port)?) })
+            Some(DeclaredPort {
+                target_port,
+                ..DeclaredPort::new(NonZeroU16::new(*port)?)
+            })
         };
         let defaults = || self.published_ports.iter().filter_map(default).collect();
-        let (mut ports, mut numbers) = (gateway.ports.clone().unwrap_or_else(defaults), BTreeSet::new());
+        let (mut ports, mut numbers) = (
+            gateway.ports.clone().unwrap_or_else(defaults),
+            BTreeSet::new(),
+        );
         ports.retain(|it| numbers.insert(it.port));
         ports
     }
@@ -112,7 +121,10 @@ impl Exposure {
 /// The name of the Service for ports that are not published, from that of the Deployment.
 pub fn internal_name(name: &str) -> String {
     const SUFFIX: &str = "-unpublished";
-    name.chars().take(MAX_NAME - SUFFIX.len()).chain(SUFFIX.chars()).collect()
+    name.chars()
+        .take(MAX_NAME - SUFFIX.len())
+        .chain(SUFFIX.chars())
+        .collect()
 }
 
 /// A port of a Service, and whether it is for UDP.
@@ -120,20 +132,29 @@ type Port = (DeclaredPort, bool);
 
 impl GatewayPods {
     pub(super) fn services(&self) -> Vec<Value> {
-        let service_type = self.parameters.service_type.unwrap_or(self.exposure.service_type);
+        let service_type = self
+            .parameters
+            .service_type
+            .unwrap_or(self.exposure.service_type);
         let is_internal = INTERNAL.iter().any(|word| self.name.contains(word));
         let publishes_all = self.uid.is_some() || service_type == ServiceType::ClusterIP;
         let declared = self.declared_ports.as_deref().unwrap_or_default();
-        let is_declared = |(own, is_udp): &Port| !is_udp && declared.iter().any(|it| it.port == own.port);
+        let is_declared =
+            |(own, is_udp): &Port| !is_udp && declared.iter().any(|it| it.port == own.port);
         let is_published = |port: &Port| match self.declared_ports {
             _ if publishes_all => true,
             Some(_) => is_declared(port),
             None => !is_internal && self.exposure.published_ports.contains(&port.0.port.get()),
         };
-        let own = self.ports.iter().map(|(port, is_udp)| (DeclaredPort::new(*port), *is_udp));
+        let own = self
+            .ports
+            .iter()
+            .map(|(port, is_udp)| (DeclaredPort::new(*port), *is_udp));
         // Some load balancers check the health of the first port.
         let first = declared.iter().map(|port| (port.clone(), false));
-        let all = first.chain(own.filter(|port| !is_declared(port))).chain(self.ports_of_istio());
+        let all = first
+            .chain(own.filter(|port| !is_declared(port)))
+            .chain(self.ports_of_istio());
         let (published, others): (Vec<_>, Vec<_>) = all.partition(is_published);
         let services = [(service_type, published), (ServiceType::ClusterIP, others)]
             .into_iter()
@@ -150,13 +171,22 @@ impl GatewayPods {
         let port = |(declared, is_udp): &Port| {
             let protocol = if *is_udp { "UDP" } else { "TCP" };
             let default = || format!("{}-{}", protocol.to_lowercase(), declared.port);
-            let mut name = declared.name.as_ref().map_or_else(default, ToString::to_string);
+            let mut name = declared
+                .name
+                .as_ref()
+                .map_or_else(default, ToString::to_string);
             // The API server would reject the whole Service.
             if !names.insert(name.clone()) {
                 let mut others = (2..=u32::MAX).map(|count| format!("{}-{count}", default()));
-                name = others.find(|other| names.insert(other.clone())).unwrap_or(name);
+                name = others
+                    .find(|other| names.insert(other.clone()))
+                    .unwrap_or(name);
             }
-            let node_port = if kind == ServiceType::ClusterIP { None } else { declared.node_port };
+            let node_port = if kind == ServiceType::ClusterIP {
+                None
+            } else {
+                declared.node_port
+            };
             ServicePort {
                 name: Some(name),
                 port: declared.port.get().into(),
@@ -172,7 +202,11 @@ impl GatewayPods {
             ports: Some(ports.iter().map(port).collect()),
             ..Default::default()
         };
-        let parameters = if name == self.deployment { self.parameters.clone() } else { Default::default() };
+        let parameters = if name == self.deployment {
+            self.parameters.clone()
+        } else {
+            Default::default()
+        };
         let address = parameters.address.map(|address| address.to_string());
         if kind == ServiceType::LoadBalancer {
             spec.load_balancer_ip = address;
@@ -181,11 +215,21 @@ impl GatewayPods {
         } else {
             spec.cluster_ip = address;
         }
-        spec.external_traffic_policy =
-            if kind == ServiceType::ClusterIP { None } else { parameters.external_traffic_policy };
+        spec.external_traffic_policy = if kind == ServiceType::ClusterIP {
+            None
+        } else {
+            parameters.external_traffic_policy
+        };
         let mut metadata = self.metadata(name);
-        metadata.annotations.get_or_insert_default().extend(parameters.service_annotations);
-        Service { metadata, spec: Some(spec), status: None }
+        metadata
+            .annotations
+            .get_or_insert_default()
+            .extend(parameters.service_annotations);
+        Service {
+            metadata,
+            spec: Some(spec),
+            status: None,
+        }
     }
 
     /// Additional ports of the Service.
@@ -194,10 +238,19 @@ impl GatewayPods {
         let is_used = move |(port, target): &(u16, u16)| {
             self.uid.is_none() && self.declared_ports.is_none() && has(*target) && !has(*port)
         };
-        PORTS_OF_ISTIO.into_iter().filter(is_used).filter_map(|(port, target)| {
-            let port = DeclaredPort::new(NonZeroU16::new(port)?);
-            Some((DeclaredPort { target_port: NonZeroU16::new(target), ..port }, false))
-        })
+        PORTS_OF_ISTIO
+            .into_iter()
+            .filter(is_used)
+            .filter_map(|(port, target)| {
+                let port = DeclaredPort::new(NonZeroU16::new(port)?);
+                Some((
+                    DeclaredPort {
+                        target_port: NonZeroU16::new(target),
+                        ..port
+                    },
+                    false,
+                ))
+            })
     }
 }
 
@@ -213,7 +266,10 @@ mod tests {
             uid: None,
             labels: [].into(),
             annotations: [].into(),
-            ports: ports.iter().map(|port| ((*port).try_into().unwrap(), false)).collect(),
+            ports: ports
+                .iter()
+                .map(|port| ((*port).try_into().unwrap(), false))
+                .collect(),
             exposure: Exposure::default(),
             ..Default::default()
         };
@@ -224,8 +280,13 @@ mod tests {
                 .iter()
                 .map(|port| port["port"].to_string())
                 .collect();
-            format!("{} {} {}", service["metadata"]["name"], service["spec"]["type"], ports.join(","))
-                .replace('"', "")
+            format!(
+                "{} {} {}",
+                service["metadata"]["name"],
+                service["spec"]["type"],
+                ports.join(",")
+            )
+            .replace('"', "")
         };
         gateway.services().iter().map(describe).collect()
     }
@@ -239,7 +300,13 @@ mod tests {
                 "istio-ingressgateway-unpublished ClusterIP 8080,8085"
             ]
         );
-        assert_eq!(services("istio=ingressgateway", &[8085]), ["istio-ingressgateway ClusterIP 8085"]);
-        assert_eq!(services("istio=egressgateway", &[80, 443]), ["istio-egressgateway ClusterIP 80,443"]);
+        assert_eq!(
+            services("istio=ingressgateway", &[8085]),
+            ["istio-ingressgateway ClusterIP 8085"]
+        );
+        assert_eq!(
+            services("istio=egressgateway", &[80, 443]),
+            ["istio-egressgateway ClusterIP 80,443"]
+        );
     }
 }

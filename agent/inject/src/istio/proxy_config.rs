@@ -37,13 +37,20 @@ impl ProxyConfig {
     /// # Errors
     /// If it is not YAML, or far larger than a real one.
     pub fn from_annotations(annotations: &Annotations) -> Result<Self, InvalidAnnotation> {
-        let Some(text) = annotations.get(ANNOTATION).filter(|text| !text.trim().is_empty()) else {
+        let Some(text) = annotations
+            .get(ANNOTATION)
+            .filter(|text| !text.trim().is_empty())
+        else {
             return Ok(Self::default());
         };
         let config = parse_yaml(text).filter(Value::is_object);
-        config
-            .map(Self::from)
-            .ok_or_else(|| invalid(ANNOTATION, text, "a YAML map of at most 1,000 values and 64 KiB"))
+        config.map(Self::from).ok_or_else(|| {
+            invalid(
+                ANNOTATION,
+                text,
+                "a YAML map of at most 1,000 values and 64 KiB",
+            )
+        })
     }
 }
 
@@ -60,8 +67,14 @@ impl From<Value> for ProxyConfig {
         }
         let topology = Topology {
             trusted_proxies: fields.take("/gatewayTopology/numTrustedProxies"),
-            proxy_protocol: fields.take::<Value>("/gatewayTopology/proxyProtocol").map(|_| true),
+            proxy_protocol: fields
+                .take::<Value>("/gatewayTopology/proxyProtocol")
+                .map(|_| true),
         };
-        Self { concurrency: fields.take("/concurrency"), topology, unsupported: fields.rest() }
+        Self {
+            concurrency: fields.take("/concurrency"),
+            topology,
+            unsupported: fields.rest(),
+        }
     }
 }

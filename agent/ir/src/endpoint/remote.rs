@@ -38,7 +38,10 @@ pub struct RemoteEndpoint {
 impl RemoteEndpoint {
     /// The SNI for connections to it.
     pub fn sni(&self) -> String {
-        self.port.subset_sni(&ClusterTag::prepend(self.cluster_tag, &self.selector.to_string()))
+        self.port.subset_sni(&ClusterTag::prepend(
+            self.cluster_tag,
+            &self.selector.to_string(),
+        ))
     }
 
     /// The same endpoint for routed requests. Its selector requires [`ROUTABLE_LABEL`], so that the exporter's gateway checks the label
@@ -47,23 +50,36 @@ impl RemoteEndpoint {
         let label = Tag::of_label(self.class.labels.get_key_value(ROUTABLE_LABEL)?);
         let mut selector = self.selector.clone();
         selector.labels.as_mut()?.push(label);
-        (selector.to_string().len() <= MAX_SELECTOR).then(|| Self { selector, ..self.clone() })
+        (selector.to_string().len() <= MAX_SELECTOR).then(|| Self {
+            selector,
+            ..self.clone()
+        })
     }
 
     /// The address of its target. Envoy tells endpoints apart by their first address, and tries further ones if that fails. A TCP
     /// connection to this multicast address fails at once, without a packet. The address changes with the gateways of the path in use,
     /// so that Envoy stops using its connections to the former ones.
     pub fn placeholder(&self) -> SocketAddr {
-        let in_use = self.gateways.iter().take(self.gateways.len().saturating_sub(self.has_standby.into()));
+        let in_use = self
+            .gateways
+            .iter()
+            .take(self.gateways.len().saturating_sub(self.has_standby.into()));
         placeholder(&self.sni(), in_use)
     }
 }
 
 /// See [`RemoteEndpoint::placeholder`].
-pub(super) fn placeholder<'a>(sni: &str, gateways: impl IntoIterator<Item = &'a SocketAddr>) -> SocketAddr {
+pub(super) fn placeholder<'a>(
+    sni: &str,
+    gateways: impl IntoIterator<Item = &'a SocketAddr>,
+) -> SocketAddr {
     let gateways: Vec<String> = gateways.into_iter().map(ToString::to_string).collect();
     let [a, b, c, high, low, ..] = stable_hash(&[sni, &gateways.join(",")]).to_be_bytes();
-    (Ipv4Addr::new(239, a, b, c), u16::from_be_bytes([high, low]).max(1)).into()
+    (
+        Ipv4Addr::new(239, a, b, c),
+        u16::from_be_bytes([high, low]).max(1),
+    )
+        .into()
 }
 
 /// Writes `db-0 via 192.0.2.1:15443`, or the id instead of the hostname.
@@ -73,6 +89,8 @@ impl fmt::Display for RemoteEndpoint {
             Some(hostname) => hostname.fmt(f)?,
             None => self.selector.id.fmt(f)?,
         }
-        self.gateways.first().map_or(Ok(()), |gateway| write!(f, " via {gateway}"))
+        self.gateways
+            .first()
+            .map_or(Ok(()), |gateway| write!(f, " via {gateway}"))
     }
 }

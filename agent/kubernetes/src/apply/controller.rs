@@ -38,7 +38,8 @@ const ENOUGH_READY: usize = 2 * MAX_IN_FLIGHT;
 /// Maximum number of objects in each list of [`ApplyStatus`].
 const MAX_LISTED: usize = 50;
 /// Asks the API server to return only the metadata of written objects, if it supports that.
-const METADATA: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json";
+const METADATA: &str =
+    "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json";
 
 /// The multi-cluster Services controller of this cluster.
 pub struct Controller {
@@ -163,7 +164,10 @@ impl Controller {
                 self.reconcile();
             }
         }
-        info!(in_flight = self.writes.len(), "draining: waiting for running writes to the API server");
+        info!(
+            in_flight = self.writes.len(),
+            "draining: waiting for running writes to the API server"
+        );
         let finish = async {
             while let Some(write) = self.writes.join_next().await {
                 self.finish_write(write);
@@ -206,8 +210,14 @@ impl Controller {
             desired.mark_rejected(object, message);
         }
         let mut actions = diff(&desired, observed);
-        self.absent_pods.postpone_deletions(&mut actions, &desired, observed, start - self.created_at);
-        self.events.set_unmanaged(unmanaged_objects(&desired, observed), observed);
+        self.absent_pods.postpone_deletions(
+            &mut actions,
+            &desired,
+            observed,
+            start - self.created_at,
+        );
+        self.events
+            .set_unmanaged(unmanaged_objects(&desired, observed), observed);
         self.queue.replace(actions, start);
         (self.stale, self.input_changed) = (false, false);
         self.duty_cycle.record(start, Instant::now());
@@ -221,13 +231,22 @@ impl Controller {
                 self.queue.complete(&action, &Outcome::NoSuchKind, now);
                 continue;
             };
-            self.writes.spawn(write(self.client.clone(), action, request));
+            self.writes
+                .spawn(write(self.client.clone(), action, request));
         }
     }
 
     fn finish_write(&mut self, write: Result<FinishedWrite, tokio::task::JoinError>) {
         // Writes catch their panics, and are aborted only together with the controller.
-        let Ok(FinishedWrite { action, applied, outcome, duration }) = write else { return };
+        let Ok(FinishedWrite {
+            action,
+            applied,
+            outcome,
+            duration,
+        }) = write
+        else {
+            return;
+        };
         let now = Instant::now();
         let target = WriteTarget::of(&action);
         self.metrics.write_finished(&target, &outcome, duration);
@@ -241,16 +260,21 @@ impl Controller {
                 warn!(%object, message, "the API server rejects a write");
                 // An object that could not be created has no Events; its ServiceImport has.
                 let object = action.owner().unwrap_or(object);
-                self.events.write_rejected(&object, &message, self.cache.current());
+                self.events
+                    .write_rejected(&object, &message, self.cache.current());
                 self.stale = true;
             }
             Some(WriteProblem::Forbidden(missing)) => {
-                warn!(missing, "the agent is not allowed to write; add the missing rule to its role");
+                warn!(
+                    missing,
+                    "the agent is not allowed to write; add the missing rule to its role"
+                );
             }
         }
         match outcome {
             Outcome::Done(written) => {
-                self.events.export_status_written(&action, self.cache.current());
+                self.events
+                    .export_status_written(&action, self.cache.current());
                 self.cache.record_write(action, applied, written, now);
             }
             Outcome::Conflict | Outcome::Gone => self.cache.invalidate(&target.object),
@@ -263,7 +287,11 @@ impl Controller {
     fn wake(&mut self) {
         let now = Instant::now();
         self.queue.wake(now);
-        if self.cache.deadline().is_some_and(|deadline| deadline <= now) {
+        if self
+            .cache
+            .deadline()
+            .is_some_and(|deadline| deadline <= now)
+        {
             self.cache.expire(now);
             self.stale = true;
         }
@@ -272,14 +300,25 @@ impl Controller {
 
     /// `None` if a reconcile is due anyway.
     fn next_deletion(&self) -> Option<Instant> {
-        if self.stale { None } else { self.absent_pods.next_deletion().map(|time| self.created_at + time) }
+        if self.stale {
+            None
+        } else {
+            self.absent_pods
+                .next_deletion()
+                .map(|time| self.created_at + time)
+        }
     }
 
     fn deadline(&self) -> Option<Instant> {
-        [self.queue.deadline(), self.cache.deadline(), self.next_deletion(), self.next_reconcile()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self.queue.deadline(),
+            self.cache.deadline(),
+            self.next_deletion(),
+            self.next_reconcile(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Updates `/status` and the metrics.
@@ -301,15 +340,28 @@ impl Controller {
 /// Sends one request. A panic counts as a failed write, so that the object is tried again.
 async fn write(client: Client, action: Arc<Action>, request: Request) -> FinishedWrite {
     let start = Instant::now();
-    let Request { method, path, content_type, body, applied } = request;
+    let Request {
+        method,
+        path,
+        content_type,
+        body,
+        applied,
+    } = request;
     let part = WriteTarget::of(&action).part;
     let response: Pin<Box<dyn Future<Output = _> + Send>> =
-        Box::pin(async move { call::call(&client, method, &path, content_type, METADATA, body).await });
+        Box::pin(
+            async move { call::call(&client, method, &path, content_type, METADATA, body).await },
+        );
     let outcome = match AssertUnwindSafe(response).catch_unwind().await {
         Ok(response) => classify(part, response),
         Err(_) => Outcome::Failed("the write panicked".to_owned()),
     };
-    FinishedWrite { action, applied, outcome, duration: start.elapsed() }
+    FinishedWrite {
+        action,
+        applied,
+        outcome,
+        duration: start.elapsed(),
+    }
 }
 
 fn time_now() -> Time {
@@ -318,6 +370,8 @@ fn time_now() -> Time {
 
 impl std::fmt::Debug for Controller {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Controller").field("status", &**self.status.borrow()).finish_non_exhaustive()
+        f.debug_struct("Controller")
+            .field("status", &**self.status.borrow())
+            .finish_non_exhaustive()
     }
 }

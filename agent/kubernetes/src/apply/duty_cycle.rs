@@ -21,7 +21,9 @@ pub(super) struct DutyCycle {
 
 impl DutyCycle {
     pub(super) fn new(now: Instant) -> Self {
-        Self { next_start: full_credit(now) }
+        Self {
+            next_start: full_credit(now),
+        }
     }
 
     /// The earliest time for the next reconcile.
@@ -31,7 +33,8 @@ impl DutyCycle {
 
     /// Records a reconcile.
     pub(super) fn record(&mut self, start: Instant, end: Instant) {
-        self.next_start = self.next_start.max(full_credit(start)) + ((end - start) * PARTS).min(MAX_PAUSE);
+        self.next_start =
+            self.next_start.max(full_credit(start)) + ((end - start) * PARTS).min(MAX_PAUSE);
     }
 }
 

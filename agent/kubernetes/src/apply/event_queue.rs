@@ -47,7 +47,12 @@ impl EventQueue {
     pub(super) fn new(client: Client, metrics: Metrics) -> Self {
         let (queue, waiting) = mpsc::channel(CAPACITY);
         let recorder = Some(EventRecorder::new(client, waiting, metrics.clone()));
-        Self { queue, recorder, metrics, unmanaged: BTreeSet::new() }
+        Self {
+            queue,
+            recorder,
+            metrics,
+            unmanaged: BTreeSet::new(),
+        }
     }
 
     /// Takes the recorder, which the caller must run. `None` after the first call.
@@ -57,9 +62,17 @@ impl EventQueue {
 
     /// Reports changed conditions of a ServiceExport after they were written. `observed` must still have the old ones.
     pub(super) fn export_status_written(&mut self, action: &Action, observed: &ObservedObjects) {
-        let Action::ApplyExportStatus { id, conditions } = action else { return };
-        let existing = observed.exports.get(id).and_then(|export| export.content.as_ref());
-        let before = existing.into_iter().flatten().map(|observed| &observed.condition);
+        let Action::ApplyExportStatus { id, conditions } = action else {
+            return;
+        };
+        let existing = observed
+            .exports
+            .get(id)
+            .and_then(|export| export.content.as_ref());
+        let before = existing
+            .into_iter()
+            .flatten()
+            .map(|observed| &observed.condition);
         for event in export_events(before, conditions) {
             self.push(&action.object(), PendingEventKind::Event(event), observed);
         }
@@ -69,14 +82,22 @@ impl EventQueue {
     pub(super) fn set_unmanaged(&mut self, objects: Vec<Object>, observed: &ObservedObjects) {
         let objects: BTreeSet<Object> = objects.into_iter().collect();
         for object in objects.difference(&self.unmanaged) {
-            self.push(object, PendingEventKind::Event(unmanaged_event(object)), observed);
+            self.push(
+                object,
+                PendingEventKind::Event(unmanaged_event(object)),
+                observed,
+            );
         }
         self.unmanaged = objects;
     }
 
     /// The first `limit` unmanaged objects.
     pub(super) fn unmanaged(&self, limit: usize) -> Vec<String> {
-        self.unmanaged.iter().take(limit).map(ToString::to_string).collect()
+        self.unmanaged
+            .iter()
+            .take(limit)
+            .map(ToString::to_string)
+            .collect()
     }
 
     /// Reports that another field manager keeps changing the object.
@@ -85,20 +106,35 @@ impl EventQueue {
     }
 
     /// Reports that the API server rejects the content of a write.
-    pub(super) fn write_rejected(&mut self, object: &Object, message: &str, observed: &ObservedObjects) {
+    pub(super) fn write_rejected(
+        &mut self,
+        object: &Object,
+        message: &str,
+        observed: &ObservedObjects,
+    ) {
         let mut message = format!("The API server rejects the write of this controller: {message}");
         crate::call::truncate(&mut message, 1000);
-        let event = EventContent { kind: EventKind::Warning, reason: "WriteRefused", message };
+        let event = EventContent {
+            kind: EventKind::Warning,
+            reason: "WriteRefused",
+            message,
+        };
         self.push(object, PendingEventKind::Event(event), observed);
     }
 
     fn push(&self, object: &Object, kind: PendingEventKind, observed: &ObservedObjects) {
         let version = overlay::version(observed, object);
         // An object that does not exist has no uid, and kubectl could not show an Event about it.
-        let (Some(version), Some(path)) = (version, request::path(object, &observed.capabilities)) else {
+        let (Some(version), Some(path)) = (version, request::path(object, &observed.capabilities))
+        else {
             return;
         };
-        let event = PendingEvent { object: object.clone(), uid: version.uid.to_owned(), path, kind };
+        let event = PendingEvent {
+            object: object.clone(),
+            uid: version.uid.to_owned(),
+            path,
+            kind,
+        };
         if self.queue.try_send(event).is_err() {
             self.metrics.event(false);
         }

@@ -78,9 +78,22 @@ struct ManagedField {
 }
 
 impl EventRecorder {
-    pub(super) fn new(client: Client, queue: mpsc::Receiver<PendingEvent>, metrics: Metrics) -> Self {
-        let rate_limit = RateLimit { tokens: BURST, refilled: Instant::now() };
-        Self { client, queue, metrics, series: HashMap::new(), rate_limit }
+    pub(super) fn new(
+        client: Client,
+        queue: mpsc::Receiver<PendingEvent>,
+        metrics: Metrics,
+    ) -> Self {
+        let rate_limit = RateLimit {
+            tokens: BURST,
+            refilled: Instant::now(),
+        };
+        Self {
+            client,
+            queue,
+            metrics,
+            series: HashMap::new(),
+            rate_limit,
+        }
     }
 
     /// Runs until the queue is closed.
@@ -92,7 +105,10 @@ impl EventRecorder {
             }
             let sent = self.record(event).await;
             if let Err(error) = &sent {
-                debug!(error = error as &dyn std::error::Error, "cannot send an Event");
+                debug!(
+                    error = error as &dyn std::error::Error,
+                    "cannot send an Event"
+                );
             }
             self.metrics.event(matches!(sent, Ok(true)));
         }
@@ -113,8 +129,10 @@ impl EventRecorder {
         let events = format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events");
         let key = key(&pending, &event);
         let now = Instant::now();
-        if let Some(series) =
-            self.series.get_mut(&key).filter(|series| now < series.first_sent + SERIES_DURATION)
+        if let Some(series) = self
+            .series
+            .get_mut(&key)
+            .filter(|series| now < series.first_sent + SERIES_DURATION)
         {
             series.count = series.count.saturating_add(1);
             let path = format!("{events}/{}", series.name);
@@ -134,10 +152,18 @@ impl EventRecorder {
         let body = body(&pending, &event, &name, namespace);
         let status = self.send(Method::POST, &events, call::JSON, &body).await?;
         if self.series.len() >= MAX_SERIES {
-            self.series.retain(|_, series| now < series.first_sent + SERIES_DURATION);
+            self.series
+                .retain(|_, series| now < series.first_sent + SERIES_DURATION);
         }
         if self.series.len() < MAX_SERIES {
-            self.series.insert(key, Series { name, count: 1, first_sent: now });
+            self.series.insert(
+                key,
+                Series {
+                    name,
+                    count: 1,
+                    first_sent: now,
+                },
+            );
         }
         Ok(status.is_success())
     }
@@ -150,16 +176,25 @@ impl EventRecorder {
         body: &Value,
     ) -> Result<StatusCode, CallError> {
         let body = body.to_string().into_bytes();
-        Ok(call::call(&self.client, method, path, content_type, call::JSON, body).await?.status)
+        Ok(
+            call::call(&self.client, method, path, content_type, call::JSON, body)
+                .await?
+                .status,
+        )
     }
 
     /// The Event for a write conflict. It names the other field manager that wrote the object last.
     async fn write_conflict(&self, pending: &PendingEvent) -> Result<EventContent, CallError> {
         let response = call::get(&self.client, &pending.path).await?;
         let object: ObjectFields = response.object()?;
-        let others =
-            object.metadata.managed_fields.into_iter().filter(|field| field.manager != FIELD_MANAGER);
-        let other = others.max_by(|one, other| one.time.cmp(&other.time)).map(|field| field.manager);
+        let others = object
+            .metadata
+            .managed_fields
+            .into_iter()
+            .filter(|field| field.manager != FIELD_MANAGER);
+        let other = others
+            .max_by(|one, other| one.time.cmp(&other.time))
+            .map(|field| field.manager);
         let mut manager = other.unwrap_or_else(|| "unknown".to_owned());
         truncate(&mut manager, 128);
         warn!(object = %pending.object, manager, "another field manager keeps changing this object; restoring it once a minute");
@@ -167,7 +202,11 @@ impl EventRecorder {
             "Field manager {manager:?}, or an admission webhook, keeps changing what this controller writes. From now on the \
              object is restored once a minute. Stop one of the two writers."
         );
-        Ok(EventContent { kind: EventKind::Warning, reason: "Fight", message })
+        Ok(EventContent {
+            kind: EventKind::Warning,
+            reason: "Fight",
+            message,
+        })
     }
 }
 
@@ -176,7 +215,9 @@ impl RateLimit {
         let seconds = now.saturating_duration_since(self.refilled).as_secs();
         if seconds > 0 {
             self.refilled = now;
-            let new = u32::try_from(seconds).unwrap_or(u32::MAX).saturating_mul(PER_SECOND);
+            let new = u32::try_from(seconds)
+                .unwrap_or(u32::MAX)
+                .saturating_mul(PER_SECOND);
             self.tokens = self.tokens.saturating_add(new).min(BURST);
         }
         let allowed = self.tokens > 0;
@@ -186,7 +227,10 @@ impl RateLimit {
 }
 
 fn key(pending: &PendingEvent, event: &EventContent) -> [u8; 32] {
-    let text = format!("{}\n{}\n{}\n{}", pending.object, pending.uid, event.reason, event.message);
+    let text = format!(
+        "{}\n{}\n{}\n{}",
+        pending.object, pending.uid, event.reason, event.message
+    );
     Sha256::digest(text).into()
 }
 
@@ -241,6 +285,8 @@ fn api_version(path: &str) -> String {
 
 impl std::fmt::Debug for EventRecorder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("EventRecorder").field("rate_limit", &self.rate_limit).finish_non_exhaustive()
+        f.debug_struct("EventRecorder")
+            .field("rate_limit", &self.rate_limit)
+            .finish_non_exhaustive()
     }
 }

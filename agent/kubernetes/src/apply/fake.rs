@@ -44,13 +44,22 @@ impl FakeApiServer {
     pub(crate) fn new() -> Self {
         let api = FakeApi::default();
         api.set(|shared| {
-            shared.served = vec!["/apis/apps/v1/deployments", "/apis/networking.istio.io/v1/virtualservices"];
+            shared.served = vec![
+                "/apis/apps/v1/deployments",
+                "/apis/networking.istio.io/v1/virtualservices",
+            ];
             shared.serves_objects = true;
             shared.page = usize::MAX;
         });
         api.set_watches_deliver(true);
-        let state = State { latency: Duration::from_millis(1), ..State::default() };
-        Self { api, state: Arc::new(Mutex::new(state)) }
+        let state = State {
+            latency: Duration::from_millis(1),
+            ..State::default()
+        };
+        Self {
+            api,
+            state: Arc::new(Mutex::new(state)),
+        }
     }
 
     pub(crate) fn client(&self) -> kube::Client {
@@ -78,7 +87,11 @@ impl FakeApiServer {
         if call.method != Method::GET {
             let mut state = self.state.lock().unwrap();
             state.in_flight.retain(|other| other.strong_count() > 0);
-            state.overlapped |= state.in_flight.iter().filter_map(Weak::upgrade).any(|other| other == object);
+            state.overlapped |= state
+                .in_flight
+                .iter()
+                .filter_map(Weak::upgrade)
+                .any(|other| other == object);
             state.in_flight.push(Arc::downgrade(&object));
             state.max_in_flight = state.max_in_flight.max(state.in_flight.len());
         }

@@ -77,10 +77,13 @@ pub async fn run(
         let rejections = Rejections::new(&problems.borrow_and_update());
         let start = Instant::now();
         if let Some(translation) = translation {
-            let Translation { mesh, ingresses, .. } = translation.as_ref();
+            let Translation {
+                mesh, ingresses, ..
+            } = translation.as_ref();
             let statuses = RouteStatuses::new(&translation).with_rejections(&rejections);
             let now = Time(k8s_openapi::jiff::Timestamp::now());
-            let targets = routes(mesh, &statuses, &now).chain(gateways(ingresses, &rejections, &now));
+            let targets =
+                routes(mesh, &statuses, &now).chain(gateways(ingresses, &rejections, &now));
             let targets = targets.chain(policies(ingresses, &now)).collect();
             let result = tokio::select! {
                 result = write_outdated(&client, targets, &mut pauses, start) => result,
@@ -88,7 +91,10 @@ pub async fn run(
             };
             if let Some(result) = result {
                 if !failing && let Err(error) = &result {
-                    tracing::warn!(error, "cannot write the status of Gateways or routes, retrying");
+                    tracing::warn!(
+                        error,
+                        "cannot write the status of Gateways or routes, retrying"
+                    );
                 }
                 failing = result.is_err();
                 errors.set(result.err());
@@ -101,7 +107,11 @@ pub async fn run(
             }
         }
         // Other pauses were over when the writes above began.
-        let retry_at = pauses.values().map(|pause: &Pause| pause.until).filter(|until| start < *until).min();
+        let retry_at = pauses
+            .values()
+            .map(|pause: &Pause| pause.until)
+            .filter(|until| start < *until)
+            .min();
         tokio::select! {
             Ok(()) = translations.changed() => {}
             Ok(()) = problems.changed() => {}
@@ -118,29 +128,47 @@ fn routes<'a>(
     now: &'a Time,
 ) -> impl Iterator<Item = StatusTarget<'a>> {
     mesh.routes.iter().map(move |(key, route)| {
-        let update =
-            move |status: &Value| shared(status, "parents", |own| statuses.entries(key, route, own, now));
+        let update = move |status: &Value| {
+            shared(status, "parents", |own| {
+                statuses.entries(key, route, own, now)
+            })
+        };
         let known = json!({ "parents": route.status });
-        StatusTarget { key, generation: route.generation, known, update: Box::new(update) }
+        StatusTarget {
+            key,
+            generation: route.generation,
+            known,
+            update: Box::new(update),
+        }
     })
 }
 
 /// The BackendTLSPolicies. Other controllers have entries in their status.
 fn policies<'a>(ingresses: &'a Ingresses, now: &'a Time) -> impl Iterator<Item = StatusTarget<'a>> {
     ingresses.policies.iter().map(move |(key, planned)| {
-        let entries = move |own: &[Value]| match with_times(planned.status.clone(), &own.into(), now) {
-            Value::Array(entries) => entries,
-            _ => Vec::new(),
-        };
+        let entries =
+            move |own: &[Value]| match with_times(planned.status.clone(), &own.into(), now) {
+                Value::Array(entries) => entries,
+                _ => Vec::new(),
+            };
         let update = move |status: &Value| shared(status, "ancestors", entries);
         let (generation, known) = (planned.generation, planned.known.clone());
-        StatusTarget { key, generation, known, update: Box::new(update) }
+        StatusTarget {
+            key,
+            generation,
+            known,
+            update: Box::new(update),
+        }
     })
 }
 
 /// The list in `status` with the agent's new entries and those of other controllers; `None` if it is up to date.
 fn shared(status: &Value, list: &str, entries: impl Fn(&[Value]) -> Vec<Value>) -> Option<Value> {
-    let all = status.get(list).and_then(Value::as_array).cloned().unwrap_or_default();
+    let all = status
+        .get(list)
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
     let (own, mut next): (Vec<Value>, Vec<Value>) = all.into_iter().partition(RouteObject::is_own);
     let entries = entries(&own);
     (entries != own).then(|| {
@@ -157,14 +185,22 @@ fn gateways<'a>(
 ) -> impl Iterator<Item = StatusTarget<'a>> {
     ingresses.statuses.iter().map(move |(key, planned)| {
         let update = move |status: &Value| {
-            let wanted =
-                with_times(rejections.add_to(planned.status.clone(), key, planned.generation), status, now);
+            let wanted = with_times(
+                rejections.add_to(planned.status.clone(), key, planned.generation),
+                status,
+                now,
+            );
             let is_current = |(name, value): (&String, &Value)| status.get(name) == Some(value);
             let is_current = wanted.as_object().into_iter().flatten().all(is_current);
             (!is_current).then_some(wanted)
         };
         let (generation, known) = (planned.generation, planned.known.clone());
-        StatusTarget { key, generation, known, update: Box::new(update) }
+        StatusTarget {
+            key,
+            generation,
+            known,
+            update: Box::new(update),
+        }
     })
 }
 
@@ -177,7 +213,9 @@ async fn write_outdated(
 ) -> Option<Result<(), String>> {
     pauses.retain(|_, pause| start < pause.forgotten_at);
     let is_due = |target: &StatusTarget<'_>| {
-        let is_paused = pauses.get(target.key).is_some_and(|pause| start < pause.until);
+        let is_paused = pauses
+            .get(target.key)
+            .is_some_and(|pause| start < pause.until);
         !is_paused && (target.update)(&target.known).is_some()
     };
     let due: Vec<_> = targets.into_iter().filter(is_due).collect();
@@ -188,7 +226,11 @@ async fn write_outdated(
     let mut writes = futures::stream::iter(writes).buffer_unordered(MAX_IN_FLIGHT);
     let mut all = None;
     while let Some((key, result)) = writes.next().await {
-        let new = || Pause { until: start, forgotten_at: start, backoff: Backoff::new(PAUSE.0, PAUSE.1) };
+        let new = || Pause {
+            until: start,
+            forgotten_at: start,
+            backoff: Backoff::new(PAUSE.0, PAUSE.1),
+        };
         let pause = pauses.entry(key.clone()).or_insert_with(new);
         let delay = pause.backoff.next_delay();
         pause.until = Instant::now() + delay;
@@ -204,16 +246,18 @@ async fn write(client: &Client, target: &StatusTarget<'_>) -> Result<(), String>
     let path = kind.object_path("v1", name);
     let describe = |message: String| format!("{} {name}: {message}", kind.kind);
     let current: Current = match call::get(client, &path).await {
-        Ok(response) if response.status.is_success() => {
-            response.object().map_err(|error| describe(error.to_string()))?
-        }
+        Ok(response) if response.status.is_success() => response
+            .object()
+            .map_err(|error| describe(error.to_string()))?,
         other => return check(classify(Part::status, other)).map_err(describe),
     };
     // The watch is about to deliver a new version.
     if current.metadata.generation != target.generation {
         return Ok(());
     }
-    let Some(status) = (target.update)(&current.status) else { return Ok(()) };
+    let Some(status) = (target.update)(&current.status) else {
+        return Ok(());
+    };
     let response = current.patch_status(client, &path, status).await;
     check(classify(Part::status, response)).map_err(describe)
 }
@@ -222,7 +266,9 @@ fn check(outcome: Outcome) -> Result<(), String> {
     match outcome {
         // The pause ends with another attempt if the object still exists.
         Outcome::Done(_) | Outcome::Conflict | Outcome::Gone => Ok(()),
-        Outcome::Forbidden { verb } => Err(format!("the agent's ClusterRole lacks the verb {verb:?}")),
+        Outcome::Forbidden { verb } => {
+            Err(format!("the agent's ClusterRole lacks the verb {verb:?}"))
+        }
         Outcome::NoSuchKind => Err("the API server does not serve version v1".to_owned()),
         Outcome::Overloaded(_) => Err("the API server is overloaded".to_owned()),
         Outcome::Rejected { message, .. } | Outcome::Failed(message) => Err(message),

@@ -38,7 +38,10 @@ const AFTER_CHANGE: Duration = Duration::from_millis(300);
 const MAX_PER_TURN: usize = 4;
 /// The resources, in the order in which they are deleted.
 const RESOURCES: [(&str, &str); 4] = [
-    ("PodDisruptionBudget", "/apis/policy/v1/namespaces/{}/poddisruptionbudgets"),
+    (
+        "PodDisruptionBudget",
+        "/apis/policy/v1/namespaces/{}/poddisruptionbudgets",
+    ),
     ("Service", "/api/v1/namespaces/{}/services"),
     ("Deployment", "/apis/apps/v1/namespaces/{}/deployments"),
     ("ServiceAccount", "/api/v1/namespaces/{}/serviceaccounts"),
@@ -93,7 +96,11 @@ async fn apply_all<T>(
             let update = async {
                 let mut next = BTreeMap::clone(&states.borrow());
                 next.retain(|key, _| wanted.contains_key(key));
-                applied.retain(|key, _| wanted.get(key).is_some_and(|(_, objects)| !objects.is_empty()));
+                applied.retain(|key, _| {
+                    wanted
+                        .get(key)
+                        .is_some_and(|(_, objects)| !objects.is_empty())
+                });
                 let mut written: BTreeMap<_, usize> = BTreeMap::new();
                 for (key, objects) in due(&wanted, &applied) {
                     let count = written.entry(&key.namespace).or_default();
@@ -103,7 +110,10 @@ async fn apply_all<T>(
                     }
                     *count += 1;
                     let result = apply(&client, objects).await;
-                    let error = result.as_ref().err().map(|message| format!("Gateway {key}: {message}"));
+                    let error = result
+                        .as_ref()
+                        .err()
+                        .map(|message| format!("Gateway {key}: {message}"));
                     match result {
                         Ok(state) => {
                             next.insert(key.clone(), state);
@@ -113,20 +123,36 @@ async fn apply_all<T>(
                             tracing::warn!(gateway = %key, message, "cannot create the Envoys of a Gateway, retrying");
                         }
                     }
-                    let is_settled = next.get(key).is_some_and(|it| it.is_ready && !it.addresses.is_empty());
+                    let is_settled = next
+                        .get(key)
+                        .is_some_and(|it| it.is_ready && !it.addresses.is_empty());
                     let mut backoff = applied
                         .remove(key)
                         .filter(|last| last.objects == *objects && !is_settled)
                         .map_or_else(|| Backoff::new(PENDING.0, PENDING.1), |last| last.backoff);
-                    let delay = if is_settled { INTERVAL } else { backoff.next_delay() };
+                    let delay = if is_settled {
+                        INTERVAL
+                    } else {
+                        backoff.next_delay()
+                    };
                     let next_at = Instant::now() + delay;
                     applied.insert(
                         key.clone(),
-                        Applied { objects: objects.clone(), next_at, is_settled, error, backoff },
+                        Applied {
+                            objects: objects.clone(),
+                            next_at,
+                            is_settled,
+                            error,
+                            backoff,
+                        },
                     );
                 }
                 send_if_changed(&states, Arc::new(next));
-                errors.set(applied.values().filter_map(|applied| applied.error.as_ref()));
+                errors.set(
+                    applied
+                        .values()
+                        .filter_map(|applied| applied.error.as_ref()),
+                );
                 if search_at <= Instant::now() {
                     search_at = Instant::now() + INTERVAL;
                     for class in &classes {
@@ -148,8 +174,12 @@ async fn apply_all<T>(
         if has_more {
             continue;
         }
-        let next_at =
-            applied.values().map(|applied| applied.next_at).min().unwrap_or(search_at).min(search_at);
+        let next_at = applied
+            .values()
+            .map(|applied| applied.next_at)
+            .min()
+            .unwrap_or(search_at)
+            .min(search_at);
         tokio::select! {
             Ok(()) = desired.changed() => {}
             Ok(()) = cluster.changed(), if applied.values().any(|applied| !applied.is_settled) => {
@@ -171,14 +201,22 @@ fn due<'a>(
 ) -> Vec<(&'a ObjectKey, &'a Vec<Value>)> {
     let now = Instant::now();
     let mut due = Vec::new();
-    for (key, (_, objects)) in wanted.iter().filter(|(_, (_, objects))| !objects.is_empty()) {
-        let next_at = applied.get(key).filter(|last| last.objects == *objects).map(|last| last.next_at);
+    for (key, (_, objects)) in wanted
+        .iter()
+        .filter(|(_, (_, objects))| !objects.is_empty())
+    {
+        let next_at = applied
+            .get(key)
+            .filter(|last| last.objects == *objects)
+            .map(|last| last.next_at);
         if next_at.is_none_or(|at| at <= now) {
             due.push((next_at, key, objects));
         }
     }
     due.sort_by_key(|(next_at, ..)| *next_at);
-    due.into_iter().map(|(_, key, objects)| (key, objects)).collect()
+    due.into_iter()
+        .map(|(_, key, objects)| (key, objects))
+        .collect()
 }
 
 /// Creates the GatewayClass, if the API server has the kind.
@@ -192,7 +230,10 @@ async fn apply_class(client: &Client, name: &str) -> Result<(), String> {
     let path = format!(
         "/apis/gateway.networking.k8s.io/v1/gatewayclasses/{name}?fieldManager={FIELD_MANAGER}&force=true"
     );
-    match classify(Part::object, call::patch(client, &path, call::APPLY, &class).await) {
+    match classify(
+        Part::object,
+        call::patch(client, &path, call::APPLY, &class).await,
+    ) {
         Outcome::Done(_) | Outcome::NoSuchKind | Outcome::Gone => Ok(()),
         other => Err(message(other)),
     }
@@ -205,13 +246,19 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
     let mut has_service = false;
     for object in objects {
         let (kind, name) = (text(object, "/kind"), text(object, "/metadata/name"));
-        let Some(path) = path(kind, text(object, "/metadata/namespace")) else { continue };
+        let Some(path) = path(kind, text(object, "/metadata/namespace")) else {
+            continue;
+        };
         let path = format!("{path}/{name}");
         let describe = |message: String| format!("{kind} {name}: {message}");
         // An object of the same name can belong to a user.
-        let current = call::get(client, &path).await.map_err(|error| describe(error.to_string()))?;
+        let current = call::get(client, &path)
+            .await
+            .map_err(|error| describe(error.to_string()))?;
         if current.status.is_success() {
-            let current: Value = current.object().map_err(|error| describe(error.to_string()))?;
+            let current: Value = current
+                .object()
+                .map_err(|error| describe(error.to_string()))?;
             if !is_managed(&current) {
                 return Err(describe(
                     "exists and does not belong to the Gateway; rename one of them".to_owned(),
@@ -227,26 +274,40 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
         }
         // By default, the number of pods is set only once, and not by the apply, so that others can scale the Deployment.
         let mut object = object.clone();
-        let is_fixed =
-            object.pointer("/metadata/annotations").is_some_and(|all| all.get(FIXED_REPLICAS).is_some());
+        let is_fixed = object
+            .pointer("/metadata/annotations")
+            .is_some_and(|all| all.get(FIXED_REPLICAS).is_some());
         let replicas = if is_fixed {
             None
         } else {
-            object.get_mut("spec").and_then(|spec| spec.as_object_mut()?.remove("replicas"))
+            object
+                .get_mut("spec")
+                .and_then(|spec| spec.as_object_mut()?.remove("replicas"))
         };
         let apply = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
         let mut result = call::patch(client, &apply, call::APPLY, &object).await;
         if let Some(replicas) = replicas
-            && result.as_ref().is_ok_and(|it| it.status == StatusCode::CREATED)
+            && result
+                .as_ref()
+                .is_ok_and(|it| it.status == StatusCode::CREATED)
         {
-            result =
-                call::patch(client, &path, call::MERGE, &json!({ "spec": { "replicas": replicas } })).await;
+            result = call::patch(
+                client,
+                &path,
+                call::MERGE,
+                &json!({ "spec": { "replicas": replicas } }),
+            )
+            .await;
         }
         match result {
             Ok(response) if response.status.is_success() => {
-                let current: Value = response.object().map_err(|error| describe(error.to_string()))?;
+                let current: Value = response
+                    .object()
+                    .map_err(|error| describe(error.to_string()))?;
                 match kind {
-                    "Deployment" => state.is_ready = current.pointer("/status/readyReplicas").is_some(),
+                    "Deployment" => {
+                        state.is_ready = current.pointer("/status/readyReplicas").is_some()
+                    }
                     "Service" if !std::mem::replace(&mut has_service, true) => {
                         state.addresses = addresses(&current)
                     }
@@ -265,7 +326,10 @@ fn path(kind: &str, namespace: &str) -> Option<String> {
 }
 
 fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
-    object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+    object
+        .pointer(pointer)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
 }
 
 fn is_managed(object: &Value) -> bool {
@@ -278,13 +342,23 @@ fn is_managed(object: &Value) -> bool {
 /// The addresses of a Service: those of its load balancer, or its cluster IPs.
 fn addresses(service: &Value) -> Vec<GatewayAddress> {
     if text(service, "/spec/type") != "LoadBalancer" {
-        let ips = service.pointer("/spec/clusterIPs").and_then(Value::as_array).into_iter().flatten();
-        return ips.filter_map(|ip| Some(GatewayAddress::Ip(ip.as_str()?.parse().ok()?))).collect();
+        let ips = service
+            .pointer("/spec/clusterIPs")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
+        return ips
+            .filter_map(|ip| Some(GatewayAddress::Ip(ip.as_str()?.parse().ok()?)))
+            .collect();
     }
-    let ingress = service.pointer("/status/loadBalancer/ingress").and_then(Value::as_array);
+    let ingress = service
+        .pointer("/status/loadBalancer/ingress")
+        .and_then(Value::as_array);
     let address = |entry: &Value| match entry.get("ip").and_then(Value::as_str) {
         Some(ip) => Some(GatewayAddress::Ip(ip.parse().ok()?)),
-        None => Some(GatewayAddress::Hostname(entry.get("hostname")?.as_str()?.to_owned())),
+        None => Some(GatewayAddress::Hostname(
+            entry.get("hostname")?.as_str()?.to_owned(),
+        )),
     };
     ingress.into_iter().flatten().filter_map(address).collect()
 }

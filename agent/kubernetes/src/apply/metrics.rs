@@ -14,7 +14,10 @@ use super::target::{Kind, Part, WriteTarget};
 
 /// The outcome of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, EncodeLabelValue)]
-#[allow(non_camel_case_types, reason = "the variants are metric label values, which are lower case")]
+#[allow(
+    non_camel_case_types,
+    reason = "the variants are metric label values, which are lower case"
+)]
 enum OutcomeLabel {
     done,
     conflict,
@@ -81,8 +84,16 @@ impl Metrics {
         };
         let mut registry = registry.sub_registry_with_prefix("isthmus_agent_apply");
         let r = &mut registry;
-        r.register("writes", "Writes to the API server, by kind and outcome", metrics.writes.clone());
-        r.register("write_seconds", "Duration of a write", metrics.write_seconds.clone());
+        r.register(
+            "writes",
+            "Writes to the API server, by kind and outcome",
+            metrics.writes.clone(),
+        );
+        r.register(
+            "write_seconds",
+            "Duration of a write",
+            metrics.write_seconds.clone(),
+        );
         r.register("queued", "Writes in the queue", metrics.queued.clone());
         r.register("in_flight", "Running writes", metrics.in_flight.clone());
         let help = "Time to compute the missing writes";
@@ -92,20 +103,31 @@ impl Metrics {
         let help = "Objects that another field manager keeps changing";
         r.register("fights", help, metrics.conflicts.clone());
         r.register("events", "Kubernetes Events sent", metrics.events.clone());
-        let help = "Kubernetes Events that were dropped by the rate limit or rejected by the API server";
+        let help =
+            "Kubernetes Events that were dropped by the rate limit or rejected by the API server";
         r.register("events_dropped", help, metrics.events_dropped.clone());
         metrics
     }
 
-    pub(super) fn write_finished(&self, target: &WriteTarget, outcome: &Outcome, duration: Duration) {
-        let labels = WriteLabels { kind: target.kind(), part: target.part, outcome: outcome.into() };
+    pub(super) fn write_finished(
+        &self,
+        target: &WriteTarget,
+        outcome: &Outcome,
+        duration: Duration,
+    ) {
+        let labels = WriteLabels {
+            kind: target.kind(),
+            part: target.part,
+            outcome: outcome.into(),
+        };
         self.writes.get_or_create(&labels).inc();
         self.write_seconds.observe(duration.as_secs_f64());
     }
 
     pub(super) fn queue(&self, queued: usize, in_flight: usize) {
         self.queued.set(i64::try_from(queued).unwrap_or(i64::MAX));
-        self.in_flight.set(i64::try_from(in_flight).unwrap_or(i64::MAX));
+        self.in_flight
+            .set(i64::try_from(in_flight).unwrap_or(i64::MAX));
     }
 
     pub(super) fn reconciled(&self, duration: Duration) {

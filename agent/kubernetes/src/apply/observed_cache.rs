@@ -48,7 +48,11 @@ pub(super) struct ObservedCache {
 
 impl ObservedCache {
     pub(super) fn new(observed: Arc<ObservedObjects>) -> Self {
-        Self { observed, merged: None, unconfirmed: HashMap::new() }
+        Self {
+            observed,
+            merged: None,
+            unconfirmed: HashMap::new(),
+        }
     }
 
     /// The observed objects with all unconfirmed writes.
@@ -69,16 +73,21 @@ impl ObservedCache {
                 Some(version) => !writes.is_confirmed_by(&version),
                 None if writes.deletion.is_some() => false,
                 // An earlier update had the written object, so it was deleted. The update with the write can be skipped.
-                None if overlay::version(&previous, object).is_some_and(|old| writes.has_uid(old.uid)) => {
+                None if overlay::version(&previous, object)
+                    .is_some_and(|old| writes.has_uid(old.uid)) =>
+                {
                     false
                 }
                 // The object is missing: the watch is behind, or the object was deleted. A watch delivers in order. So
                 // if it has delivered a newer version of another object, this one was deleted.
                 None => {
                     let kind = Kind::of(object);
-                    let newest =
-                        *newest.entry(kind).or_insert_with(|| overlay::newest_version(observed, kind));
-                    newest.is_none_or(|newest| writes.version().is_none_or(|version| newest <= version))
+                    let newest = *newest
+                        .entry(kind)
+                        .or_insert_with(|| overlay::newest_version(observed, kind));
+                    newest.is_none_or(|newest| {
+                        writes.version().is_none_or(|version| newest <= version)
+                    })
                 }
             }
         });
@@ -98,12 +107,23 @@ impl ObservedCache {
         if applied.uid.is_some() && overlay::version(self.current(), &object).is_none() {
             return;
         }
-        let merged = self.merged.get_or_insert_with(|| Box::new(ObservedObjects::clone(&self.observed)));
+        let merged = self
+            .merged
+            .get_or_insert_with(|| Box::new(ObservedObjects::clone(&self.observed)));
         overlay::apply(merged, &action, &applied, &written);
-        let new = || UnconfirmedWrites { object: None, status: None, deletion: None, last_write: now };
+        let new = || UnconfirmedWrites {
+            object: None,
+            status: None,
+            deletion: None,
+            last_write: now,
+        };
         let writes = self.unconfirmed.entry(object).or_insert_with(new);
         writes.last_write = now;
-        let write = Some(CompletedWrite { action, applied, written });
+        let write = Some(CompletedWrite {
+            action,
+            applied,
+            written,
+        });
         match part {
             Part::object => writes.object = write,
             Part::status => writes.status = write,
@@ -123,7 +143,10 @@ impl ObservedCache {
 
     /// When the next unconfirmed write times out.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.unconfirmed.values().map(|writes| writes.last_write + CONFIRMATION_TIMEOUT).min()
+        self.unconfirmed
+            .values()
+            .map(|writes| writes.last_write + CONFIRMATION_TIMEOUT)
+            .min()
     }
 
     /// Drops timed-out writes.
@@ -138,7 +161,10 @@ impl ObservedCache {
         }
         let mut merged = ObservedObjects::clone(&self.observed);
         for writes in self.unconfirmed.values() {
-            for write in [&writes.object, &writes.status, &writes.deletion].into_iter().flatten() {
+            for write in [&writes.object, &writes.status, &writes.deletion]
+                .into_iter()
+                .flatten()
+            {
                 overlay::apply(&mut merged, &write.action, &write.applied, &write.written);
             }
         }
@@ -150,7 +176,9 @@ impl UnconfirmedWrites {
     /// Whether the watch has delivered the result of these writes, or something newer.
     fn is_confirmed_by(&self, observed: &ObjectVersion<'_>) -> bool {
         if let Some(CompletedWrite { action, .. }) = &self.deletion {
-            let Action::Delete { uid, .. } = &**action else { return true };
+            let Action::Delete { uid, .. } = &**action else {
+                return true;
+            };
             return observed.deleting || observed.uid != uid;
         }
         let writes = [&self.object, &self.status];
@@ -163,13 +191,18 @@ impl UnconfirmedWrites {
     }
 
     fn has_uid(&self, uid: &str) -> bool {
-        [&self.object, &self.status].into_iter().flatten().all(|write| write.written.uid == uid)
+        [&self.object, &self.status]
+            .into_iter()
+            .flatten()
+            .all(|write| write.written.uid == uid)
     }
 
     /// The newest written resource version; `None` if it is not a number.
     fn version(&self) -> Option<u64> {
         let writes = [&self.object, &self.status].into_iter().flatten();
-        writes.filter_map(|write| write.written.resource_version.parse().ok()).max()
+        writes
+            .filter_map(|write| write.written.resource_version.parse().ok())
+            .max()
     }
 }
 
@@ -188,12 +221,26 @@ mod tests {
 
     #[test]
     fn late_response_to_an_update_does_not_restore_a_deleted_object() {
-        let action = Arc::new(Action::ApplyProperty { name: "id".to_owned(), value: "west".to_owned() });
+        let action = Arc::new(Action::ApplyProperty {
+            name: "id".to_owned(),
+            value: "west".to_owned(),
+        });
         for (uid, is_creation) in [(None, true), (Some("deleted".to_owned()), false)] {
             let mut cache = ObservedCache::new(Arc::default());
-            let applied = AppliedMetadata { uid, ..AppliedMetadata::default() };
-            cache.record_write(Arc::clone(&action), applied, Written::default(), Instant::now());
-            assert_eq!(overlay::version(cache.current(), &action.object()).is_some(), is_creation);
+            let applied = AppliedMetadata {
+                uid,
+                ..AppliedMetadata::default()
+            };
+            cache.record_write(
+                Arc::clone(&action),
+                applied,
+                Written::default(),
+                Instant::now(),
+            );
+            assert_eq!(
+                overlay::version(cache.current(), &action.object()).is_some(),
+                is_creation
+            );
         }
     }
 }

@@ -56,12 +56,19 @@ struct Object {
 pub(super) fn classify(part: Part, response: Result<Response, CallError>) -> Outcome {
     let response = match response {
         Ok(response) => response,
-        Err(error @ CallError::Path(_)) => return Outcome::Rejected { message: chain(&error), later: false },
+        Err(error @ CallError::Path(_)) => {
+            return Outcome::Rejected {
+                message: chain(&error),
+                later: false,
+            };
+        }
         Err(error) => return Outcome::Failed(chain(&error)),
     };
     match response.status {
         // The body of a deletion is the object or a Status; both mean success.
-        status if status.is_success() && part == Part::deletion => Outcome::Done(Written::default()),
+        status if status.is_success() && part == Part::deletion => {
+            Outcome::Done(Written::default())
+        }
         status if status.is_success() => match response.object::<Object>() {
             Ok(object) => Outcome::Done(object.metadata),
             Err(error) => Outcome::Failed(chain(&error)),
@@ -76,9 +83,10 @@ pub(super) fn classify(part: Part, response: Result<Response, CallError>) -> Out
         StatusCode::UNAUTHORIZED | StatusCode::REQUEST_TIMEOUT => {
             Outcome::Failed(response.error_status().message)
         }
-        status if status.is_client_error() => {
-            Outcome::Rejected { message: response.error_status().message, later: false }
-        }
+        status if status.is_client_error() => Outcome::Rejected {
+            message: response.error_status().message,
+            later: false,
+        },
         _ => Outcome::Failed(response.error_status().message),
     }
 }
@@ -101,14 +109,20 @@ fn forbidden(response: &Response) -> Outcome {
     if error.namespace_terminating() {
         return Outcome::Gone;
     }
-    let verb = error.message.split_once(" cannot ").and_then(|(_, rest)| rest.split_once(" resource "));
+    let verb = error
+        .message
+        .split_once(" cannot ")
+        .and_then(|(_, rest)| rest.split_once(" resource "));
     match verb {
         Some((verb, _)) => {
             let mut verb = verb.to_owned();
             truncate(&mut verb, 32);
             Outcome::Forbidden { verb }
         }
-        None => Outcome::Rejected { message: error.message, later: true },
+        None => Outcome::Rejected {
+            message: error.message,
+            later: true,
+        },
     }
 }
 
@@ -131,34 +145,70 @@ mod tests {
         let body = body.as_bytes().to_vec().into();
         classify(
             part,
-            Ok(Response { status: StatusCode::from_u16(status).unwrap(), retry_after_header: None, body }),
+            Ok(Response {
+                status: StatusCode::from_u16(status).unwrap(),
+                retry_after_header: None,
+                body,
+            }),
         )
     }
 
     #[test]
     fn errors_of_a_real_api_server_are_distinguished() {
         let rbac = r#"{"message":"services \"x\" is forbidden: User \"a\" cannot patch resource \"services\" in API group \"\" in the namespace \"n\"","reason":"Forbidden"}"#;
-        assert_eq!(outcome(Part::object, 403, rbac), Outcome::Forbidden { verb: "patch".into() });
+        assert_eq!(
+            outcome(Part::object, 403, rbac),
+            Outcome::Forbidden {
+                verb: "patch".into()
+            }
+        );
         let terminating = r#"{"message":"forbidden: unable to create new content in namespace n because it is being terminated","details":{"causes":[{"reason":"NamespaceTerminating"}]}}"#;
         assert_eq!(outcome(Part::object, 403, terminating), Outcome::Gone);
         let quota = r#"{"message":"services \"x\" is forbidden: exceeded quota: q"}"#;
-        assert!(matches!(outcome(Part::object, 403, quota), Outcome::Rejected { later: true, .. }));
-        assert_eq!(outcome(Part::object, 404, "404 page not found\n"), Outcome::NoSuchKind);
+        assert!(matches!(
+            outcome(Part::object, 403, quota),
+            Outcome::Rejected { later: true, .. }
+        ));
+        assert_eq!(
+            outcome(Part::object, 404, "404 page not found\n"),
+            Outcome::NoSuchKind
+        );
         let gone = r#"{"message":"serviceimports.multicluster.x-k8s.io \"x\" not found","details":{"name":"x","kind":"serviceimports"}}"#;
         assert_eq!(outcome(Part::status, 404, gone), Outcome::Gone);
-        assert_eq!(outcome(Part::deletion, 404, gone), Outcome::Done(Written::default()));
-        let invalid = r#"{"message":"ServiceImport is invalid: spec.ports: Required","reason":"Invalid"}"#;
-        assert!(matches!(outcome(Part::object, 422, invalid), Outcome::Rejected { later: false, .. }));
+        assert_eq!(
+            outcome(Part::deletion, 404, gone),
+            Outcome::Done(Written::default())
+        );
+        let invalid =
+            r#"{"message":"ServiceImport is invalid: spec.ports: Required","reason":"Invalid"}"#;
+        assert!(matches!(
+            outcome(Part::object, 422, invalid),
+            Outcome::Rejected { later: false, .. }
+        ));
         let slow = r#"{"details":{"retryAfterSeconds":3}}"#;
-        assert_eq!(outcome(Part::object, 429, slow), Outcome::Overloaded(Some(Duration::from_secs(3))));
-        assert!(matches!(outcome(Part::object, 500, "oops"), Outcome::Failed(_)));
+        assert_eq!(
+            outcome(Part::object, 429, slow),
+            Outcome::Overloaded(Some(Duration::from_secs(3)))
+        );
+        assert!(matches!(
+            outcome(Part::object, 500, "oops"),
+            Outcome::Failed(_)
+        ));
     }
 
     #[test]
     fn successful_write_returns_the_metadata() {
-        let body = r#"{"metadata":{"uid":"u","resourceVersion":"7","generation":2,"managedFields":[]}}"#;
-        let written = Written { uid: "u".into(), resource_version: "7".into(), generation: 2 };
+        let body =
+            r#"{"metadata":{"uid":"u","resourceVersion":"7","generation":2,"managedFields":[]}}"#;
+        let written = Written {
+            uid: "u".into(),
+            resource_version: "7".into(),
+            generation: 2,
+        };
         assert_eq!(outcome(Part::object, 201, body), Outcome::Done(written));
-        assert!(matches!(outcome(Part::object, 200, "{"), Outcome::Failed(_)));
+        assert!(matches!(
+            outcome(Part::object, 200, "{"),
+            Outcome::Failed(_)
+        ));
     }
 }

@@ -20,26 +20,46 @@ pub(super) struct ObjectVersion<'a> {
 
 impl<'a, T> From<&'a ObservedObject<T>> for ObjectVersion<'a> {
     fn from(object: &'a ObservedObject<T>) -> Self {
-        let ObservedObject { uid, resource_version, deleting, .. } = object;
-        Self { uid, resource_version, deleting: *deleting }
+        let ObservedObject {
+            uid,
+            resource_version,
+            deleting,
+            ..
+        } = object;
+        Self {
+            uid,
+            resource_version,
+            deleting: *deleting,
+        }
     }
 }
 
 /// The version of `object`, if it exists.
-pub(super) fn version<'a>(observed: &'a ObservedObjects, object: &Object) -> Option<ObjectVersion<'a>> {
+pub(super) fn version<'a>(
+    observed: &'a ObservedObjects,
+    object: &Object,
+) -> Option<ObjectVersion<'a>> {
     match object {
         Object::Export(id) => observed.exports.get(id).map(|export| (&**export).into()),
         Object::Import(id) => observed.imports.get(id).map(|import| (&**import).into()),
-        Object::Derived(name) => observed.derived.get(name).map(|service| (&**service).into()),
+        Object::Derived(name) => observed
+            .derived
+            .get(name)
+            .map(|service| (&**service).into()),
         Object::Slice(name) => observed.slices.get(name).map(|slice| (&**slice).into()),
-        Object::Property(name) => observed.properties.get(name).map(|property| (&**property).into()),
+        Object::Property(name) => observed
+            .properties
+            .get(name)
+            .map(|property| (&**property).into()),
     }
 }
 
 /// The newest resource version of any object of a kind; `None` if there is none, or if versions are not numbers.
 pub(super) fn newest_version(observed: &ObservedObjects, kind: Kind) -> Option<u64> {
     fn of<'a, T: 'a>(objects: impl Iterator<Item = &'a Arc<ObservedObject<T>>>) -> Option<u64> {
-        objects.filter_map(|object| object.resource_version.parse().ok()).max()
+        objects
+            .filter_map(|object| object.resource_version.parse().ok())
+            .max()
     }
     match kind {
         Kind::serviceexports => of(observed.exports.values()),
@@ -59,42 +79,78 @@ pub(super) fn apply(
 ) {
     match action {
         Action::ApplyImport { id, content } => {
-            let old = observed.imports.remove(id).filter(|old| old.uid == written.uid);
-            let status = old.and_then(|old| Arc::unwrap_or_clone(old).content).and_then(|old| old.status);
-            let content = ObservedImport { spec: Some(content.clone()), status };
-            observed.imports.insert(id.clone(), written_object(written, applied, None, content));
+            let old = observed
+                .imports
+                .remove(id)
+                .filter(|old| old.uid == written.uid);
+            let status = old
+                .and_then(|old| Arc::unwrap_or_clone(old).content)
+                .and_then(|old| old.status);
+            let content = ObservedImport {
+                spec: Some(content.clone()),
+                status,
+            };
+            observed
+                .imports
+                .insert(id.clone(), written_object(written, applied, None, content));
         }
         Action::ApplyImportStatus { id, status } => {
-            let Some(import) = existing(observed.imports.get_mut(id), written) else { return };
+            let Some(import) = existing(observed.imports.get_mut(id), written) else {
+                return;
+            };
             let ready = applied.conditions.first();
             let status = ObservedImportStatus {
                 status: status.clone(),
                 last_transition_time: ready.and_then(|ready| ready.last_transition_time.clone()),
                 observed_generation: ready.and_then(|ready| ready.observed_generation),
             };
-            let content = import.content.get_or_insert(ObservedImport { spec: None, status: None });
+            let content = import.content.get_or_insert(ObservedImport {
+                spec: None,
+                status: None,
+            });
             content.status = Some(status);
         }
-        Action::ApplyDerived { name, owner, content } => {
-            let old = observed.derived.remove(name).filter(|old| old.uid == written.uid);
+        Action::ApplyDerived {
+            name,
+            owner,
+            content,
+        } => {
+            let old = observed
+                .derived
+                .remove(name)
+                .filter(|old| old.uid == written.uid);
             let old = old.and_then(|old| Arc::unwrap_or_clone(old).content);
-            let vips = old.filter(|old| old.kind == content.kind).map(|old| old.vips).unwrap_or_default();
-            let content = DerivedContent { vips, ..content.clone() };
+            let vips = old
+                .filter(|old| old.kind == content.kind)
+                .map(|old| old.vips)
+                .unwrap_or_default();
+            let content = DerivedContent {
+                vips,
+                ..content.clone()
+            };
             let service = written_object(written, applied, Some(&owner.uid), content);
             observed.derived.insert(name.clone(), service);
         }
         Action::ApplyDerivedStatus { name, content } => {
-            let Some(service) = existing(observed.derived.get_mut(name), written) else { return };
+            let Some(service) = existing(observed.derived.get_mut(name), written) else {
+                return;
+            };
             if let Some(current) = &mut service.content {
                 current.vips.clone_from(&content.vips);
             }
         }
-        Action::ApplySlice { name, owner, content } => {
+        Action::ApplySlice {
+            name,
+            owner,
+            content,
+        } => {
             let slice = written_object(written, applied, Some(&owner.uid), content.clone());
             observed.slices.insert(name.clone(), slice);
         }
         Action::ApplyExportStatus { id, .. } => {
-            let Some(export) = existing(observed.exports.get_mut(id), written) else { return };
+            let Some(export) = existing(observed.exports.get_mut(id), written) else {
+                return;
+            };
             export.content = Some(applied.conditions.clone());
         }
         Action::ApplyProperty { name, value } => {
@@ -110,8 +166,12 @@ fn existing<'a, T: Clone>(
     object: Option<&'a mut Arc<ObservedObject<T>>>,
     written: &Written,
 ) -> Option<&'a mut ObservedObject<T>> {
-    let object = object.filter(|object| object.uid == written.uid).map(Arc::make_mut)?;
-    written.resource_version.clone_into(&mut object.resource_version);
+    let object = object
+        .filter(|object| object.uid == written.uid)
+        .map(Arc::make_mut)?;
+    written
+        .resource_version
+        .clone_into(&mut object.resource_version);
     Some(object)
 }
 

@@ -56,10 +56,13 @@ pub(super) fn request(action: &Action, observed: &ObservedObjects, now: &Time) -
             applied: AppliedMetadata::default(),
         });
     }
-    let render::Patch { status, mut body, .. } = render::render(action, observed, now)?;
-    if let (Some(version), Some(Value::Object(metadata))) =
-        (overlay::version(observed, &object), body.get_mut("metadata"))
-    {
+    let render::Patch {
+        status, mut body, ..
+    } = render::render(action, observed, now)?;
+    if let (Some(version), Some(Value::Object(metadata))) = (
+        overlay::version(observed, &object),
+        body.get_mut("metadata"),
+    ) {
         metadata.insert("uid".to_owned(), version.uid.into());
     }
     let applied = applied_metadata(action, &body);
@@ -81,40 +84,73 @@ pub(super) fn request(action: &Action, observed: &ObservedObjects, now: &Time) -
 
 /// The path of an object in the API; `None` if the API server does not serve its kind.
 pub(super) fn path(object: &Object, capabilities: &Capabilities) -> Option<String> {
-    let mcs = |version: agent_mcs::observed::McsVersion, id: &federation_model::ServiceId, resource: &str| {
+    let mcs = |version: agent_mcs::observed::McsVersion,
+               id: &federation_model::ServiceId,
+               resource: &str| {
         let version = version.as_str();
-        format!("/apis/{MCS_GROUP}/{version}/namespaces/{}/{resource}/{}", id.namespace, id.name)
+        format!(
+            "/apis/{MCS_GROUP}/{version}/namespaces/{}/{resource}/{}",
+            id.namespace, id.name
+        )
     };
     Some(match object {
         Object::Import(id) => mcs(capabilities.imports?, id, "serviceimports"),
         Object::Export(id) => mcs(capabilities.exports?, id, "serviceexports"),
-        Object::Derived(name) => format!("/api/v1/namespaces/{}/services/{}", name.namespace, name.name),
+        Object::Derived(name) => format!(
+            "/api/v1/namespaces/{}/services/{}",
+            name.namespace, name.name
+        ),
         Object::Slice(name) => {
             let (namespace, name) = (&name.namespace, &name.name);
             format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices/{name}")
         }
-        Object::Property(name) => format!("/apis/{ABOUT_GROUP}/{ABOUT_VERSION}/clusterproperties/{name}"),
+        Object::Property(name) => {
+            format!("/apis/{ABOUT_GROUP}/{ABOUT_VERSION}/clusterproperties/{name}")
+        }
     })
 }
 
 fn applied_metadata(action: &Action, body: &Value) -> AppliedMetadata {
-    let hash = body.pointer("/metadata/annotations").and_then(|annotations| annotations.get(CONTENT_HASH));
+    let hash = body
+        .pointer("/metadata/annotations")
+        .and_then(|annotations| annotations.get(CONTENT_HASH));
     let content_hash = hash.and_then(Value::as_str).map(str::to_owned);
     let conditions: &[Condition] = match action {
         Action::ApplyExportStatus { conditions, .. } => conditions,
         Action::ApplyImportStatus { status, .. } => std::slice::from_ref(&status.ready),
         _ => &[],
     };
-    let rendered = body.pointer("/status/conditions").and_then(Value::as_array).map(Vec::as_slice);
+    let rendered = body
+        .pointer("/status/conditions")
+        .and_then(Value::as_array)
+        .map(Vec::as_slice);
     let conditions = conditions.iter().map(|condition| {
         let mut rendered = rendered.unwrap_or_default().iter();
-        let rendered =
-            rendered.find(|one| one.get("type").is_some_and(|kind| kind == condition.kind.as_str()));
-        let last_transition_time =
-            rendered.and_then(|one| one.get("lastTransitionTime")?.as_str()?.parse().ok().map(Time));
+        let rendered = rendered.find(|one| {
+            one.get("type")
+                .is_some_and(|kind| kind == condition.kind.as_str())
+        });
+        let last_transition_time = rendered.and_then(|one| {
+            one.get("lastTransitionTime")?
+                .as_str()?
+                .parse()
+                .ok()
+                .map(Time)
+        });
         let observed_generation = rendered.and_then(|one| one.get("observedGeneration")?.as_i64());
-        ObservedCondition { condition: condition.clone(), last_transition_time, observed_generation }
+        ObservedCondition {
+            condition: condition.clone(),
+            last_transition_time,
+            observed_generation,
+        }
     });
-    let uid = body.pointer("/metadata/uid").and_then(Value::as_str).map(str::to_owned);
-    AppliedMetadata { uid, content_hash, conditions: conditions.collect() }
+    let uid = body
+        .pointer("/metadata/uid")
+        .and_then(Value::as_str)
+        .map(str::to_owned);
+    AppliedMetadata {
+        uid,
+        content_hash,
+        conditions: conditions.collect(),
+    }
 }

@@ -70,11 +70,29 @@ impl RetryState {
     ) -> Option<Self> {
         let (reason, message, (min, max)) = match outcome {
             Outcome::Done(_) | Outcome::Forbidden { .. } | Outcome::NoSuchKind => return None,
-            Outcome::Conflict => (FailureReason::Conflict, "the object keeps changing", CONFLICT),
-            Outcome::Rejected { message, later: true } => (FailureReason::Denied, message.as_str(), DENIED),
-            Outcome::Rejected { message, later: false } => (FailureReason::Refused, message.as_str(), DENIED),
-            Outcome::Gone => (FailureReason::Gone, "the object or its namespace is being deleted", GONE),
-            Outcome::Overloaded(_) => (FailureReason::Overloaded, "the API server is overloaded", FAILED),
+            Outcome::Conflict => (
+                FailureReason::Conflict,
+                "the object keeps changing",
+                CONFLICT,
+            ),
+            Outcome::Rejected {
+                message,
+                later: true,
+            } => (FailureReason::Denied, message.as_str(), DENIED),
+            Outcome::Rejected {
+                message,
+                later: false,
+            } => (FailureReason::Refused, message.as_str(), DENIED),
+            Outcome::Gone => (
+                FailureReason::Gone,
+                "the object or its namespace is being deleted",
+                GONE,
+            ),
+            Outcome::Overloaded(_) => (
+                FailureReason::Overloaded,
+                "the API server is overloaded",
+                FAILED,
+            ),
             Outcome::Failed(message) => (FailureReason::Failed, message.as_str(), FAILED),
         };
         let (mut backoff, failures) = match previous {
@@ -88,10 +106,18 @@ impl RetryState {
             // The action was based on an old version of the object. The new one is known by now, or will be soon.
             Outcome::Conflict if failures == 1 => RetryWhen::Time(now),
             // Jitter on top of the server's delay, so that not all clients return at once.
-            Outcome::Overloaded(Some(delay)) => RetryWhen::Time(now + *delay + backoff.next_delay()),
+            Outcome::Overloaded(Some(delay)) => {
+                RetryWhen::Time(now + *delay + backoff.next_delay())
+            }
             _ => RetryWhen::Time(now + backoff.next_delay()),
         };
-        Some(Self { reason, message: message.to_owned(), retry, backoff, failures })
+        Some(Self {
+            reason,
+            message: message.to_owned(),
+            retry,
+            backoff,
+            failures,
+        })
     }
 
     /// Whether `action` must wait now.

@@ -35,6 +35,12 @@ impl Current {
     ) -> Result<Response, CallError> {
         let metadata = json!({ "resourceVersion": self.metadata.resource_version });
         let path = format!("{path}/status?fieldManager={FIELD_MANAGER}");
-        call::patch(client, &path, call::MERGE, &json!({ "metadata": metadata, "status": status })).await
+        call::patch(
+            client,
+            &path,
+            call::MERGE,
+            &json!({ "metadata": metadata, "status": status }),
+        )
+        .await
     }
 }

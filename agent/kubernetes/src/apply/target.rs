@@ -7,7 +7,10 @@ use serde::Serialize;
 
 /// The resources that the controller writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelValue, Serialize)]
-#[allow(non_camel_case_types, reason = "the variants are metric label values, which are lower case")]
+#[allow(
+    non_camel_case_types,
+    reason = "the variants are metric label values, which are lower case"
+)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
     /// ServiceImports.
@@ -48,7 +51,10 @@ impl Kind {
 
 /// The part of an object that a request writes. RBAC has separate rules for each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelValue, Serialize)]
-#[allow(non_camel_case_types, reason = "the variants are metric label values, which are lower case")]
+#[allow(
+    non_camel_case_types,
+    reason = "the variants are metric label values, which are lower case"
+)]
 #[serde(rename_all = "lowercase")]
 pub enum Part {
     /// The object without its status.
@@ -78,7 +84,10 @@ impl WriteTarget {
             | Action::ApplyExportStatus { .. } => Part::status,
             Action::Delete { .. } => Part::deletion,
         };
-        Self { object: action.object(), part }
+        Self {
+            object: action.object(),
+            part,
+        }
     }
 
     pub(super) fn kind(&self) -> Kind {
@@ -95,7 +104,10 @@ pub(super) struct QueueKey {
 
 impl QueueKey {
     pub(super) fn of(action: &Action) -> Self {
-        Self { priority: Priority::of(action), target: WriteTarget::of(action) }
+        Self {
+            priority: Priority::of(action),
+            target: WriteTarget::of(action),
+        }
     }
 }
 

@@ -67,15 +67,25 @@ struct ListMetadata {
 }
 
 /// Reports each error once, until the drain.
-pub async fn run(client: Client, mut feeds: ProblemFeeds, errors: ErrorReporter, drain: DrainWatcher) {
-    let mut reporter =
-        Reporter { events: Events::new(client.clone()), client, reported: Problems::default() };
+pub async fn run(
+    client: Client,
+    mut feeds: ProblemFeeds,
+    errors: ErrorReporter,
+    drain: DrainWatcher,
+) {
+    let mut reporter = Reporter {
+        events: Events::new(client.clone()),
+        client,
+        reported: Problems::default(),
+    };
     let mut backoff = Backoff::new(RETRY.0, RETRY.1);
     let (mut were_checked, mut knows_former) = (false, false);
     loop {
         were_checked |= feeds.routes.has_changed().unwrap_or(false);
-        let problems =
-            by_resource(&feeds.source.borrow_and_update().problems, &feeds.routes.borrow_and_update());
+        let problems = by_resource(
+            &feeds.source.borrow_and_update().problems,
+            &feeds.routes.borrow_and_update(),
+        );
         let report = async {
             if were_checked && !knows_former {
                 reporter.find_former().await?;
@@ -105,7 +115,10 @@ fn by_resource(source: &[Problem], routes: &[Problem]) -> Problems {
     let mut problems = Problems::new();
     for problem in source.iter().chain(routes) {
         if let Some(Subject::Object(kind, key)) = &problem.object {
-            problems.entry((kind, key.clone())).or_default().push(problem.clone());
+            problems
+                .entry((kind, key.clone()))
+                .or_default()
+                .push(problem.clone());
         }
     }
     problems
@@ -114,18 +127,30 @@ fn by_resource(source: &[Problem], routes: &[Problem]) -> Problems {
 impl Reporter {
     /// Finds the conditions that an earlier agent left.
     async fn find_former(&mut self) -> Result<(), String> {
-        for kind in KINDS.iter().map(|kind| &kind.resource).filter(|kind| kind.is_of_istio()) {
+        for kind in KINDS
+            .iter()
+            .map(|kind| &kind.resource)
+            .filter(|kind| kind.is_of_istio())
+        {
             let mut next = String::new();
             loop {
                 let query = format!("limit={PAGE}&continue={next}");
-                let response = self.get(kind, &|version| format!("{}?{query}", kind.path(version))).await?;
+                let response = self
+                    .get(kind, &|version| format!("{}?{query}", kind.path(version)))
+                    .await?;
                 let Some((_, response)) = response else { break };
                 let list: List = response.object().map_err(|error| error.to_string())?;
                 let has_error = |resource: &Current| {
-                    conditions(&resource.status).0.iter().any(|own| own["status"] != "True")
+                    conditions(&resource.status)
+                        .0
+                        .iter()
+                        .any(|own| own["status"] != "True")
                 };
                 for Current { metadata, .. } in list.items.into_iter().filter(has_error) {
-                    let key = ObjectKey { namespace: metadata.namespace.into(), name: metadata.name.into() };
+                    let key = ObjectKey {
+                        namespace: metadata.namespace.into(),
+                        name: metadata.name.into(),
+                    };
                     self.reported.entry((kind, key)).or_default();
                 }
                 next = list.metadata.r#continue;
@@ -139,10 +164,14 @@ impl Reporter {
 
     /// Reports what has changed. Returns the first error after it has tried all resources.
     async fn update(&mut self, problems: &Problems) -> Result<(), String> {
-        let is_new =
-            |(key, problems): &(&ResourceKey, &Vec<Problem>)| self.reported.get(*key) != Some(problems);
+        let is_new = |(key, problems): &(&ResourceKey, &Vec<Problem>)| {
+            self.reported.get(*key) != Some(problems)
+        };
         let changed = problems.iter().filter(is_new).map(|(key, _)| key);
-        let corrected = self.reported.keys().filter(|key| !problems.contains_key(*key));
+        let corrected = self
+            .reported
+            .keys()
+            .filter(|key| !problems.contains_key(*key));
         let due: Vec<ResourceKey> = changed.chain(corrected).cloned().collect();
         let mut result = Ok(());
         for key in due {
@@ -151,7 +180,8 @@ impl Reporter {
                 Ok(()) if of_resource.is_empty() => drop(self.reported.remove(&key)),
                 Ok(()) => drop(self.reported.insert(key, of_resource.to_vec())),
                 Err(message) => {
-                    result = result.and_then(|()| Err(format!("{} {}: {message}", key.0.title(), key.1)));
+                    result = result
+                        .and_then(|()| Err(format!("{} {}: {message}", key.0.title(), key.1)));
                 }
             }
         }
@@ -160,13 +190,16 @@ impl Reporter {
 
     async fn report(&mut self, key: &ResourceKey, problems: &[Problem]) -> Result<(), String> {
         let (kind, name) = key;
-        let Some((version, response)) = self.get(kind, &|version| kind.object_path(version, name)).await?
+        let Some((version, response)) = self
+            .get(kind, &|version| kind.object_path(version, name))
+            .await?
         else {
             return Ok(());
         };
         let current: Current = response.object().map_err(|error| error.to_string())?;
         if kind.is_of_istio() {
-            self.write_status(&kind.object_path(version, name), &current, problems).await?;
+            self.write_status(&kind.object_path(version, name), &current, problems)
+                .await?;
         }
         let metadata = current.metadata;
         let resource = ObjectReference {
@@ -177,14 +210,33 @@ impl Reporter {
             uid: Some(metadata.uid),
             ..ObjectReference::default()
         };
-        let reported = self.reported.get(key).map(Vec::as_slice).unwrap_or_default();
-        for problem in problems.iter().filter(|problem| !reported.contains(problem)) {
-            self.events.warn(&resource, problem.reason.camel_case(), "Check", text(problem)).await;
+        let reported = self
+            .reported
+            .get(key)
+            .map(Vec::as_slice)
+            .unwrap_or_default();
+        for problem in problems
+            .iter()
+            .filter(|problem| !reported.contains(problem))
+        {
+            self.events
+                .warn(
+                    &resource,
+                    problem.reason.camel_case(),
+                    "Check",
+                    text(problem),
+                )
+                .await;
         }
         Ok(())
     }
 
-    async fn write_status(&self, path: &str, current: &Current, problems: &[Problem]) -> Result<(), String> {
+    async fn write_status(
+        &self,
+        path: &str,
+        current: &Current,
+        problems: &[Problem],
+    ) -> Result<(), String> {
         let (own, mut next) = conditions(&current.status);
         let now = Time(k8s_openapi::jiff::Timestamp::now());
         let wanted = json!([condition(problems, current.metadata.generation)]);
@@ -194,7 +246,9 @@ impl Reporter {
             return Ok(());
         }
         next.extend(wanted);
-        let response = current.patch_status(&self.client, path, json!({ "conditions": next })).await;
+        let response = current
+            .patch_status(&self.client, path, json!({ "conditions": next }))
+            .await;
         match response.map_err(|error| error.to_string())? {
             response if response.status.is_success() => Ok(()),
             // The kind has no status, or the resource was deleted.
@@ -223,14 +277,23 @@ impl Reporter {
 
 /// The conditions of this agent, and all others.
 fn conditions(status: &Value) -> (Vec<Value>, Vec<Value>) {
-    let all = status.get("conditions").and_then(Value::as_array).cloned().unwrap_or_default();
-    all.into_iter().partition(|condition| condition.get("type") == Some(&json!(CONDITION)))
+    let all = status
+        .get("conditions")
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
+    all.into_iter()
+        .partition(|condition| condition.get("type") == Some(&json!(CONDITION)))
 }
 
 /// The condition of a resource. With warnings only, it is true.
 fn condition(problems: &[Problem], generation: i64) -> Value {
-    let is_valid = problems.iter().all(|problem| problem.severity == Severity::Warning);
-    let worst = problems.iter().find(|problem| is_valid || problem.severity == Severity::Error);
+    let is_valid = problems
+        .iter()
+        .all(|problem| problem.severity == Severity::Warning);
+    let worst = problems
+        .iter()
+        .find(|problem| is_valid || problem.severity == Severity::Error);
     let mut message = problems.iter().map(text).collect::<Vec<_>>().join("\n");
     call::truncate(&mut message, MAX_MESSAGE);
     json!({
@@ -243,7 +306,11 @@ fn condition(problems: &[Problem], generation: i64) -> Value {
 }
 
 fn text(problem: &Problem) -> String {
-    let field = problem.field.as_ref().map(|field| format!("{field}: ")).unwrap_or_default();
+    let field = problem
+        .field
+        .as_ref()
+        .map(|field| format!("{field}: "))
+        .unwrap_or_default();
     format!("{field}{}", problem.message)
 }
 

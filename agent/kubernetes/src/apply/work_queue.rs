@@ -73,14 +73,16 @@ impl WorkQueue {
         }
         let (ready, in_flight) = (&self.ready, &self.in_flight);
         let targets: HashSet<&WriteTarget> = ready.keys().map(|key| &key.target).collect();
-        self.retries.retain(|target, _| targets.contains(target) || in_flight.contains_key(&target.object));
+        self.retries
+            .retain(|target, _| targets.contains(target) || in_flight.contains_key(&target.object));
         self.pauses.retain(|_, pause| now < pause.until);
         self.conflicts.prune(now);
     }
 
     /// Ends the pauses for missing kinds, after the API server's capabilities changed.
     pub(super) fn capabilities_changed(&mut self) {
-        self.pauses.retain(|_, pause| pause.reason != FailureReason::Missing);
+        self.pauses
+            .retain(|_, pause| pause.reason != FailureReason::Missing);
         self.ready.append(&mut self.delayed);
     }
 
@@ -89,7 +91,11 @@ impl WorkQueue {
         if self.in_flight.len() >= MAX_IN_FLIGHT {
             return None;
         }
-        let low = self.in_flight.values().filter(|action| Priority::of(action).is_low()).count();
+        let low = self
+            .in_flight
+            .values()
+            .filter(|action| Priority::of(action).is_low())
+            .count();
         let mut blocked = Vec::new();
         let mut found = None;
         for (key, action) in &self.ready {
@@ -113,7 +119,8 @@ impl WorkQueue {
         }
         let key = found?;
         let action = self.ready.remove(&key)?;
-        self.in_flight.insert(key.target.object, Arc::clone(&action));
+        self.in_flight
+            .insert(key.target.object, Arc::clone(&action));
         Some(action)
     }
 
@@ -146,22 +153,39 @@ impl WorkQueue {
             }
             _ => {
                 // Queue it again, unless there is a newer action for the target.
-                self.ready.entry(QueueKey::of(action)).or_insert_with(|| Arc::clone(action));
+                self.ready
+                    .entry(QueueKey::of(action))
+                    .or_insert_with(|| Arc::clone(action));
             }
         }
         match outcome {
             Outcome::Forbidden { verb } => {
                 let message = missing_permission(&target, verb);
-                let known = self.pause(&target, FORBIDDEN_PAUSE, FailureReason::Forbidden, &message, now);
+                let known = self.pause(
+                    &target,
+                    FORBIDDEN_PAUSE,
+                    FailureReason::Forbidden,
+                    &message,
+                    now,
+                );
                 (!known).then_some(WriteProblem::Forbidden(message))
             }
             Outcome::NoSuchKind => {
                 let message = "the API server does not serve this kind; install its CRD";
-                self.pause(&target, NO_SUCH_KIND_PAUSE, FailureReason::Missing, message, now);
+                self.pause(
+                    &target,
+                    NO_SUCH_KIND_PAUSE,
+                    FailureReason::Missing,
+                    message,
+                    now,
+                );
                 None
             }
             Outcome::Rejected { message, .. } => {
-                let known = matches!(previous_reason, Some(FailureReason::Refused | FailureReason::Denied));
+                let known = matches!(
+                    previous_reason,
+                    Some(FailureReason::Refused | FailureReason::Denied)
+                );
                 (!known).then(|| WriteProblem::Rejected(target.object, message.clone()))
             }
             _ => None,
@@ -189,13 +213,22 @@ impl WorkQueue {
         message: &str,
         now: Instant,
     ) -> bool {
-        let pause = Pause { until: now + duration, reason, message: message.to_owned() };
-        self.pauses.insert((target.kind(), target.part), pause).is_some()
+        let pause = Pause {
+            until: now + duration,
+            reason,
+            message: message.to_owned(),
+        };
+        self.pauses
+            .insert((target.kind(), target.part), pause)
+            .is_some()
     }
 
     /// The earliest time at which a delayed write can start.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let times = self.delayed.iter().filter_map(|(key, action)| self.retry_at(&key.target, action));
+        let times = self
+            .delayed
+            .iter()
+            .filter_map(|(key, action)| self.retry_at(&key.target, action));
         times.min()
     }
 
@@ -204,7 +237,11 @@ impl WorkQueue {
         let delayed = std::mem::take(&mut self.delayed);
         for (key, action) in delayed {
             let blocked = self.is_blocked(&key.target, &action, now);
-            let queue = if blocked { &mut self.delayed } else { &mut self.ready };
+            let queue = if blocked {
+                &mut self.delayed
+            } else {
+                &mut self.ready
+            };
             queue.insert(key, action);
         }
     }
@@ -218,62 +255,96 @@ impl WorkQueue {
     pub(super) fn is_settled(&self) -> bool {
         self.in_flight.is_empty()
             && self.ready.is_empty()
-            && self.delayed.keys().all(|key| self.cannot_succeed(&key.target))
+            && self
+                .delayed
+                .keys()
+                .all(|key| self.cannot_succeed(&key.target))
     }
 
     fn cannot_succeed(&self, target: &WriteTarget) -> bool {
-        let rejected = self
-            .retries
-            .get(target)
-            .is_some_and(|retry| matches!(retry.reason, FailureReason::Refused | FailureReason::Gone));
+        let rejected = self.retries.get(target).is_some_and(|retry| {
+            matches!(retry.reason, FailureReason::Refused | FailureReason::Gone)
+        });
         rejected
             || self.pauses.contains_key(&(target.kind(), target.part))
             || self.conflicts.targets().any(|other| other == target)
     }
 
     fn is_blocked(&self, target: &WriteTarget, action: &Action, now: Instant) -> bool {
-        let paused = self.pauses.get(&(target.kind(), target.part)).is_some_and(|pause| now < pause.until);
+        let paused = self
+            .pauses
+            .get(&(target.kind(), target.part))
+            .is_some_and(|pause| now < pause.until);
         paused
-            || self.retries.get(target).is_some_and(|retry| retry.blocks(action, now))
+            || self
+                .retries
+                .get(target)
+                .is_some_and(|retry| retry.blocks(action, now))
             || self.conflicts.blocks(target, action, now)
     }
 
     fn retry_at(&self, target: &WriteTarget, action: &Action) -> Option<Instant> {
-        let retry = self.retries.get(target).filter(|retry| retry.applies_to(action));
+        let retry = self
+            .retries
+            .get(target)
+            .filter(|retry| retry.applies_to(action));
         if retry.is_some_and(|retry| retry.retry_at().is_none()) {
             return None;
         }
-        let pause = self.pauses.get(&(target.kind(), target.part)).map(|pause| pause.until);
+        let pause = self
+            .pauses
+            .get(&(target.kind(), target.part))
+            .map(|pause| pause.until);
         let conflict = self.conflicts.retry_at(target, action);
-        [pause, retry.and_then(RetryState::retry_at), conflict].into_iter().flatten().max()
+        [pause, retry.and_then(RetryState::retry_at), conflict]
+            .into_iter()
+            .flatten()
+            .max()
     }
 
     /// The state for `/status`, with at most `limit` objects in each list. Unmanaged objects are not included.
     pub(super) fn status(&self, limit: usize) -> ApplyStatus {
-        let mut failed: Vec<(&WriteTarget, &RetryState)> =
-            self.retries.iter().filter(|(_, retry)| retry.is_reported()).collect();
+        let mut failed: Vec<(&WriteTarget, &RetryState)> = self
+            .retries
+            .iter()
+            .filter(|(_, retry)| retry.is_reported())
+            .collect();
         failed.sort_by_key(|(target, _)| *target);
         let more = failed.len().saturating_sub(limit);
-        let failing = failed.into_iter().take(limit).map(|(target, retry)| FailedWrite {
-            object: target.object.to_string(),
-            part: target.part,
-            reason: retry.reason,
-            message: retry.message.clone(),
-        });
-        let conflicts: BTreeSet<&Object> = self.conflicts.targets().map(|target| &target.object).collect();
-        let paused = self.pauses.iter().map(|((kind, part), pause)| PausedWrites {
-            kind: *kind,
-            part: *part,
-            reason: pause.reason,
-            message: pause.message.clone(),
-        });
+        let failing = failed
+            .into_iter()
+            .take(limit)
+            .map(|(target, retry)| FailedWrite {
+                object: target.object.to_string(),
+                part: target.part,
+                reason: retry.reason,
+                message: retry.message.clone(),
+            });
+        let conflicts: BTreeSet<&Object> = self
+            .conflicts
+            .targets()
+            .map(|target| &target.object)
+            .collect();
+        let paused = self
+            .pauses
+            .iter()
+            .map(|((kind, part), pause)| PausedWrites {
+                kind: *kind,
+                part: *part,
+                reason: pause.reason,
+                message: pause.message.clone(),
+            });
         ApplyStatus {
             pending: self.ready.len() + self.delayed.len(),
             in_flight: self.in_flight.len(),
             failing: failing.collect(),
             more,
             paused: paused.collect(),
-            write_conflicts: conflicts.into_iter().take(limit).map(ToString::to_string).collect(),
+            write_conflicts: conflicts
+                .into_iter()
+                .take(limit)
+                .map(ToString::to_string)
+                .collect(),
             unmanaged: Vec::new(),
         }
     }
@@ -282,7 +353,11 @@ impl WorkQueue {
 /// Names the missing rule as `kubectl` does.
 fn missing_permission(target: &WriteTarget, verb: &str) -> String {
     let (resource, group) = target.kind().resource();
-    let sub = if target.part == Part::status { "/status" } else { "" };
+    let sub = if target.part == Part::status {
+        "/status"
+    } else {
+        ""
+    };
     let dot = if group.is_empty() { "" } else { "." };
     format!("the agent's ClusterRole lacks the verb {verb:?} for {resource}{sub}{dot}{group}")
 }
@@ -296,14 +371,20 @@ mod tests {
         let now = Instant::now();
         let mut queue = WorkQueue::default();
         let started = |queue: &mut WorkQueue| std::iter::from_fn(|| queue.next(now)).count();
-        let property = |index| Action::ApplyProperty { name: format!("p{index}"), value: String::new() };
+        let property = |index| Action::ApplyProperty {
+            name: format!("p{index}"),
+            value: String::new(),
+        };
         let export = |index| Action::ApplyExportStatus {
             id: format!("demo/s{index}").parse().unwrap(),
             conditions: Vec::new(),
         };
         queue.replace((0..100).map(property).collect(), now);
         assert_eq!(started(&mut queue), MAX_LOW_IN_FLIGHT);
-        queue.replace((0..100).map(export).chain((0..100).map(property)).collect(), now);
+        queue.replace(
+            (0..100).map(export).chain((0..100).map(property)).collect(),
+            now,
+        );
         assert_eq!(started(&mut queue), MAX_IN_FLIGHT - MAX_LOW_IN_FLIGHT);
     }
 }

@@ -37,7 +37,11 @@ impl WriteConflicts {
     /// Records a successful write. Returns whether a conflict has just begun.
     pub(super) fn record(&mut self, target: &WriteTarget, action: &Action, now: Instant) -> bool {
         let content_hash = hash(action);
-        let new = || WriteHistory { content_hash, writes: VecDeque::new(), in_conflict: false };
+        let new = || WriteHistory {
+            content_hash,
+            writes: VecDeque::new(),
+            in_conflict: false,
+        };
         let history = self.history.entry(target.clone()).or_insert_with(new);
         if history.content_hash != content_hash {
             *history = new();
@@ -60,15 +64,25 @@ impl WriteConflicts {
 
     /// The end of the pause for `action` during a conflict. It may have passed.
     pub(super) fn retry_at(&self, target: &WriteTarget, action: &Action) -> Option<Instant> {
-        let history = self.history.get(target).filter(|history| history.in_conflict)?;
+        let history = self
+            .history
+            .get(target)
+            .filter(|history| history.in_conflict)?;
         let last = *history.writes.back()?;
-        let pause = if matches!(action, Action::ApplyDerivedStatus { .. }) { VIP_PAUSE } else { WINDOW };
+        let pause = if matches!(action, Action::ApplyDerivedStatus { .. }) {
+            VIP_PAUSE
+        } else {
+            WINDOW
+        };
         (history.content_hash == hash(action)).then_some(last + pause)
     }
 
     /// Targets with a conflict.
     pub(super) fn targets(&self) -> impl Iterator<Item = &WriteTarget> {
-        self.history.iter().filter(|(_, history)| history.in_conflict).map(|(target, _)| target)
+        self.history
+            .iter()
+            .filter(|(_, history)| history.in_conflict)
+            .map(|(target, _)| target)
     }
 
     /// Removes old entries, at most once per window. A conflict has ended if nothing was restored for two windows.
@@ -77,7 +91,12 @@ impl WriteConflicts {
             return;
         }
         self.next_pruning = Some(now + WINDOW);
-        self.history.retain(|_, history| history.writes.back().is_some_and(|last| now < *last + 2 * WINDOW));
+        self.history.retain(|_, history| {
+            history
+                .writes
+                .back()
+                .is_some_and(|last| now < *last + 2 * WINDOW)
+        });
     }
 }
 
@@ -106,21 +125,35 @@ mod tests {
     use super::*;
 
     fn property(value: &str) -> Action {
-        Action::ApplyProperty { name: "clusterset.k8s.io".into(), value: value.into() }
+        Action::ApplyProperty {
+            name: "clusterset.k8s.io".into(),
+            value: value.into(),
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn sixth_restore_within_a_minute_is_a_conflict_and_delays_writes() {
         let (mut conflicts, action) = (WriteConflicts::default(), property("a"));
         let target = WriteTarget::of(&action);
-        let begins: Vec<bool> = (0..8).map(|_| conflicts.record(&target, &action, Instant::now())).collect();
-        assert_eq!(begins, [false, false, false, false, false, false, true, false]);
+        let begins: Vec<bool> = (0..8)
+            .map(|_| conflicts.record(&target, &action, Instant::now()))
+            .collect();
+        assert_eq!(
+            begins,
+            [false, false, false, false, false, false, true, false]
+        );
         assert!(conflicts.blocks(&target, &action, Instant::now()));
-        assert!(!conflicts.blocks(&target, &property("b"), Instant::now()), "new content is written at once");
+        assert!(
+            !conflicts.blocks(&target, &property("b"), Instant::now()),
+            "new content is written at once"
+        );
         tokio::time::advance(WINDOW).await;
         assert!(!conflicts.blocks(&target, &action, Instant::now()));
         assert!(!conflicts.record(&target, &action, Instant::now()));
-        assert!(conflicts.blocks(&target, &action, Instant::now()), "one write a minute");
+        assert!(
+            conflicts.blocks(&target, &action, Instant::now()),
+            "one write a minute"
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -137,8 +170,10 @@ mod tests {
             selector: false,
             vips: vec![],
         };
-        let (mut conflicts, action) =
-            (WriteConflicts::default(), Action::ApplyDerivedStatus { name, content });
+        let (mut conflicts, action) = (
+            WriteConflicts::default(),
+            Action::ApplyDerivedStatus { name, content },
+        );
         let target = WriteTarget::of(&action);
         for _ in 0..50 {
             conflicts.record(&target, &action, Instant::now());
@@ -155,7 +190,10 @@ mod tests {
             assert!(!conflicts.record(&target, &property(["a", "b"][round % 2]), Instant::now()));
         }
         tokio::time::advance(3 * WINDOW).await;
-        let other = Action::ApplyProperty { name: "x".into(), value: "y".into() };
+        let other = Action::ApplyProperty {
+            name: "x".into(),
+            value: "y".into(),
+        };
         conflicts.record(&WriteTarget::of(&other), &other, Instant::now());
         conflicts.prune(Instant::now());
         assert_eq!(conflicts.history.len(), 1);

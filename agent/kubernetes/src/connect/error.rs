@@ -20,7 +20,9 @@ pub enum ApiServerError {
         detail: String,
     },
     /// There is no route, the name does not resolve, or the request timed out.
-    #[error("the API server cannot be reached; check its address, DNS and the network policies ({detail})")]
+    #[error(
+        "the API server cannot be reached; check its address, DNS and the network policies ({detail})"
+    )]
     Unreachable {
         /// The error of the operating system.
         detail: String,
@@ -41,7 +43,9 @@ pub enum ApiServerError {
     )]
     Unauthorized,
     /// HTTP 403.
-    #[error("the agent's role lacks a rule ({detail}); run `isthmus-agent check` to list missing rules")]
+    #[error(
+        "the agent's role lacks a rule ({detail}); run `isthmus-agent check` to list missing rules"
+    )]
     Forbidden {
         /// The message of the API server.
         detail: String,
@@ -78,9 +82,9 @@ impl ApiServerError {
     pub fn from_kube(error: &kube::Error) -> Self {
         match error {
             kube::Error::Api(status) => Self::from_status(status.code, &status.message),
-            kube::Error::SerdeError(_) | kube::Error::FromUtf8(_) => {
-                Self::InvalidResponse { detail: detail(error) }
-            }
+            kube::Error::SerdeError(_) | kube::Error::FromUtf8(_) => Self::InvalidResponse {
+                detail: detail(error),
+            },
             kube::Error::Auth(_) => Self::Unauthorized,
             other => Self::from_transport(other),
         }
@@ -103,7 +107,9 @@ impl ApiServerError {
         let mut cause = Some(error);
         while let Some(current) = cause {
             if let Some(tls) = current.downcast_ref::<rustls::Error>() {
-                return Self::Certificate { detail: detail(tls) };
+                return Self::Certificate {
+                    detail: detail(tls),
+                };
             }
             let io = current.downcast_ref::<io::Error>();
             if let Some(io) = io.filter(|io| io.kind() == io::ErrorKind::ConnectionRefused) {
@@ -115,7 +121,9 @@ impl ApiServerError {
                 None => current.source(),
             };
         }
-        Self::Unreachable { detail: detail(error) }
+        Self::Unreachable {
+            detail: detail(error),
+        }
     }
 
     /// Whether the connection was refused, so that certainly no API server is running.
@@ -129,7 +137,11 @@ fn detail(error: &(dyn Error + 'static)) -> String {
 }
 
 fn shortened(text: &str) -> String {
-    let mut short: String = text.chars().filter(|c| !c.is_control()).take(MAX_DETAIL).collect();
+    let mut short: String = text
+        .chars()
+        .filter(|c| !c.is_control())
+        .take(MAX_DETAIL)
+        .collect();
     if short.len() < text.len() {
         short.push('…');
     }

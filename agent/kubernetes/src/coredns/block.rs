@@ -29,7 +29,11 @@ pub struct Listen {
 #[must_use]
 pub fn stub_zone(dns: IpAddr, listen: &Listen) -> String {
     let Listen { port, bind } = listen;
-    let bind = if bind.is_empty() { String::new() } else { format!("    bind {bind}\n") };
+    let bind = if bind.is_empty() {
+        String::new()
+    } else {
+        format!("    bind {bind}\n")
+    };
     let upstream = upstream(dns);
     format!(
         "{ZONE}:{port} {{

@@ -22,7 +22,11 @@ pub(super) struct Token {
 pub(super) fn tokenize(corefile: &str) -> Result<Vec<Token>, CorefileError> {
     let mut tokens = Vec::new();
     let (mut line, mut depth) = (1_usize, 0_usize);
-    let mut chars = corefile.strip_prefix('\u{feff}').unwrap_or(corefile).chars().peekable();
+    let mut chars = corefile
+        .strip_prefix('\u{feff}')
+        .unwrap_or(corefile)
+        .chars()
+        .peekable();
     while let Some(char) = chars.next() {
         match char {
             '\n' => line += 1,
@@ -34,7 +38,9 @@ pub(super) fn tokenize(corefile: &str) -> Result<Vec<Token>, CorefileError> {
                 if quoted {
                     let mut escaped = false;
                     loop {
-                        let char = chars.next().ok_or(CorefileError::OpenQuote { line: start })?;
+                        let char = chars
+                            .next()
+                            .ok_or(CorefileError::OpenQuote { line: start })?;
                         line += usize::from(char == '\n');
                         match char {
                             '"' if !escaped => break,
@@ -54,7 +60,11 @@ pub(super) fn tokenize(corefile: &str) -> Result<Vec<Token>, CorefileError> {
                 if !quoted && text == "}" {
                     depth = depth.checked_sub(1).ok_or(CorefileError::Braces { line })?;
                 }
-                tokens.push(Token { text, line: start, depth });
+                tokens.push(Token {
+                    text,
+                    line: start,
+                    depth,
+                });
                 if !quoted && tokens.last().is_some_and(|token| token.text == "{") {
                     depth += 1;
                 }
@@ -72,14 +82,22 @@ pub(super) fn tokenize(corefile: &str) -> Result<Vec<Token>, CorefileError> {
 pub(super) fn zone_blocks(tokens: &[Token]) -> impl Iterator<Item = &[Token]> {
     (0..tokens.len()).filter_map(|start| {
         let (before, rest) = tokens.split_at_checked(start)?;
-        let [key, brace, body @ ..] = rest else { return None };
-        let is_only_key = before.last().is_none_or(|last| last.line < key.line && !last.text.ends_with(','));
+        let [key, brace, body @ ..] = rest else {
+            return None;
+        };
+        let is_only_key = before
+            .last()
+            .is_none_or(|last| last.line < key.line && !last.text.ends_with(','));
         if key.depth > 0 || !is_only_key || brace.text != "{" || zone(&key.text) != ZONE {
             return None;
         }
-        let (block, after) = rest.split_at_checked(body.iter().position(|token| token.depth == 0)? + 3)?;
+        let (block, after) =
+            rest.split_at_checked(body.iter().position(|token| token.depth == 0)? + 3)?;
         let last_line = block.last()?.line;
-        after.first().is_none_or(|next| next.line > last_line).then_some(block)
+        after
+            .first()
+            .is_none_or(|next| next.line > last_line)
+            .then_some(block)
     })
 }
 
@@ -90,19 +108,27 @@ pub(super) fn find_zone(tokens: &[Token]) -> Option<&Token> {
 
 /// Whether a name or the key of a server block is the zone or a subdomain of it.
 pub(super) fn is_in_zone(key: &str) -> bool {
-    zone(key).strip_suffix(ZONE).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+    zone(key)
+        .strip_suffix(ZONE)
+        .is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }
 
 /// Whether the server blocks have braces. A Corefile with a single block may omit them.
 pub(super) fn has_braces(tokens: &[Token]) -> bool {
-    tokens.is_empty() || tokens.iter().any(|token| token.text == "{" && token.depth == 0)
+    tokens.is_empty()
+        || tokens
+            .iter()
+            .any(|token| token.text == "{" && token.depth == 0)
 }
 
 /// Whether CoreDNS reloads a changed Corefile.
 pub(super) fn has_reload(corefile: &str) -> bool {
     tokenize(corefile).is_ok_and(|tokens| {
         let mut lines = tokens.chunk_by(|one, other| one.line == other.line);
-        lines.any(|line| line.first().is_some_and(|first| first.text == "reload" && first.depth == 1))
+        lines.any(|line| {
+            line.first()
+                .is_some_and(|first| first.text == "reload" && first.depth == 1)
+        })
     })
 }
 
@@ -111,7 +137,10 @@ pub(super) fn has_reload(corefile: &str) -> bool {
 #[must_use]
 pub(super) fn imports_custom_servers(corefile: &str) -> bool {
     tokenize(corefile).is_ok_and(|tokens| {
-        let outside = tokens.iter().filter(|token| token.depth == 0).map(|token| token.text.as_str());
+        let outside = tokens
+            .iter()
+            .filter(|token| token.depth == 0)
+            .map(|token| token.text.as_str());
         let mut pairs = outside.clone().zip(outside.skip(1));
         pairs.any(|(first, second)| first == "import" && second.ends_with("*.server"))
     })
@@ -124,18 +153,30 @@ pub(super) fn listen(corefile: &str) -> Listen {
         let (_, key) = key.text.split_once("://").unwrap_or(("", &key.text));
         key.trim_end_matches(',').strip_prefix(".:")?.parse().ok()
     };
-    let keys = || tokens.iter().enumerate().filter(|(_, token)| token.depth == 0);
+    let keys = || {
+        tokens
+            .iter()
+            .enumerate()
+            .filter(|(_, token)| token.depth == 0)
+    };
     let found = keys().find_map(|(index, key)| Some((index, port(key)?)));
     let (start, port) = found.unwrap_or((0, 53));
-    let block = tokens.iter().skip(start).skip_while(|token| token.depth == 0);
+    let block = tokens
+        .iter()
+        .skip(start)
+        .skip_while(|token| token.depth == 0);
     let block: Vec<&Token> = block.take_while(|token| token.depth > 0).collect();
     let mut lines = block.chunk_by(|one, other| one.line == other.line);
     let bind = lines.find_map(|line| match line {
         [first, arguments @ ..] if first.text == "bind" && first.depth == 1 => Some(arguments),
         _ => None,
     });
-    let bind =
-        bind.into_iter().flatten().map(|argument| argument.text.as_str()).collect::<Vec<_>>().join(" ");
+    let bind = bind
+        .into_iter()
+        .flatten()
+        .map(|argument| argument.text.as_str())
+        .collect::<Vec<_>>()
+        .join(" ");
     Listen { port, bind }
 }
 

@@ -20,10 +20,15 @@ pub(super) async fn set(client: &Client, block: Option<&str>) -> Result<ZoneChan
     if block.is_some() && CONFIG_MAP.read(client).await?.is_none() {
         let metadata = json!({"name": "coredns-custom", "namespace": "kube-system"});
         CONFIG_MAP
-            .create(client, &json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}))
+            .create(
+                client,
+                &json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}),
+            )
             .await?;
     }
-    CONFIG_MAP.update(client, |config_map| edit(config_map, block)).await
+    CONFIG_MAP
+        .update(client, |config_map| edit(config_map, block))
+        .await
 }
 
 fn edit(config_map: &Value, block: Option<&str>) -> Result<Edit, CoreDnsError> {
@@ -33,8 +38,13 @@ fn edit(config_map: &Value, block: Option<&str>) -> Result<Edit, CoreDnsError> {
         // CoreDNS does not load a configuration with two server blocks for a zone.
         for (name, file) in files.into_iter().flatten().filter(|(name, _)| *name != KEY) {
             let tokens = tokenize(file.as_str().unwrap_or_default());
-            if find_zone(&tokens.map_err(|error| CoreDnsError::Corefile(CONFIG_MAP.what, error))?).is_some() {
-                return Err(CoreDnsError::Taken { what: CONFIG_MAP.what, entry: name.clone() });
+            if find_zone(&tokens.map_err(|error| CoreDnsError::Corefile(CONFIG_MAP.what, error))?)
+                .is_some()
+            {
+                return Err(CoreDnsError::Taken {
+                    what: CONFIG_MAP.what,
+                    entry: name.clone(),
+                });
             }
         }
     }

@@ -15,8 +15,7 @@ const BEGIN: &str = "# BEGIN isthmus";
 /// Start of the line after the block.
 const END: &str = "# END isthmus";
 /// Part of the Corefile: a change of this text would rewrite the Corefile of every cluster.
-const BEGIN_LINE: &str =
-    "# BEGIN isthmus: names of the other clusters, kept by isthmus-agent; edit outside of these lines";
+const BEGIN_LINE: &str = "# BEGIN isthmus: names of the other clusters, kept by isthmus-agent; edit outside of these lines";
 
 /// A Corefile that the operator must change first.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -62,17 +61,32 @@ pub(super) fn insert_block(corefile: &str, block: &str) -> Result<String, Corefi
     let tokens = tokenize(corefile)?;
     let existing = find_block(corefile, &tokens);
     let own = existing.as_ref().map_or(&[][..], |(own, _)| own);
-    let others: Vec<Token> = tokens.iter().filter(|token| !own.contains(token)).cloned().collect();
+    let others: Vec<Token> = tokens
+        .iter()
+        .filter(|token| !own.contains(token))
+        .cloned()
+        .collect();
     if let Some(token) = find_zone(&others) {
-        return Err(CorefileError::Taken { line: token.line, token: token.text.clone() });
+        return Err(CorefileError::Taken {
+            line: token.line,
+            token: token.text.clone(),
+        });
     }
-    if own.iter().map(|token| &token.text).eq(tokenize(block)?.iter().map(|token| &token.text)) {
+    if own
+        .iter()
+        .map(|token| &token.text)
+        .eq(tokenize(block)?.iter().map(|token| &token.text))
+    {
         return Ok(corefile.to_owned());
     }
     if !has_braces(&others) {
         return Err(CorefileError::NoBraces);
     }
-    let end = if corefile.lines().next().is_some() && corefile.contains("\r\n") { "\r\n" } else { "\n" };
+    let end = if corefile.lines().next().is_some() && corefile.contains("\r\n") {
+        "\r\n"
+    } else {
+        "\n"
+    };
     let mut lines = vec![BEGIN_LINE];
     lines.extend(block.trim_end().lines());
     lines.push(END);
@@ -82,7 +96,11 @@ pub(super) fn insert_block(corefile: &str, block: &str) -> Result<String, Corefi
             let (before, old) = (corefile.get(..range.start), corefile.get(range.clone()));
             let without_newline = old.is_some_and(|old| !old.ends_with('\n'));
             let after = corefile.get(range.end..).unwrap_or("");
-            format!("{}{new}{}{after}", before.unwrap_or(""), if without_newline { "" } else { end })
+            format!(
+                "{}{new}{}{after}",
+                before.unwrap_or(""),
+                if without_newline { "" } else { end }
+            )
         }
         // If the Corefile does not end with a newline, the block does not either. By this `remove_block` knows that the
         // newline before the block was added.
@@ -96,8 +114,14 @@ pub(super) fn insert_block(corefile: &str, block: &str) -> Result<String, Corefi
 /// # Errors
 /// If the Corefile mentions the zone and is invalid.
 pub(super) fn remove_block(corefile: &str) -> Result<String, CorefileError> {
-    let tokens = if corefile.contains(ZONE) { tokenize(corefile)? } else { Vec::new() };
-    let Some((_, range)) = find_block(corefile, &tokens) else { return Ok(corefile.to_owned()) };
+    let tokens = if corefile.contains(ZONE) {
+        tokenize(corefile)?
+    } else {
+        Vec::new()
+    };
+    let Some((_, range)) = find_block(corefile, &tokens) else {
+        return Ok(corefile.to_owned());
+    };
     let mut before = corefile.get(..range.start).unwrap_or("");
     let after = corefile.get(range.end..).unwrap_or("");
     let block = corefile.get(range).unwrap_or("");
@@ -118,27 +142,46 @@ pub(super) fn remaining_block(corefile: &str) -> Option<usize> {
 /// The tokens of our block, and the byte range of its lines with the markers next to it.
 fn find_block<'a>(corefile: &str, tokens: &'a [Token]) -> Option<(&'a [Token], Range<usize>)> {
     let lines: Vec<&str> = corefile.split_inclusive('\n').collect();
-    let has_marker =
-        |index: usize, marker| lines.get(index).is_some_and(|line| line.trim().starts_with(marker));
-    let offset = |index: usize| lines.iter().take(index).map(|line| line.len()).sum::<usize>();
+    let has_marker = |index: usize, marker| {
+        lines
+            .get(index)
+            .is_some_and(|line| line.trim().starts_with(marker))
+    };
+    let offset = |index: usize| {
+        lines
+            .iter()
+            .take(index)
+            .map(|line| line.len())
+            .sum::<usize>()
+    };
     zone_blocks(tokens).find_map(|block| {
         // Indexes from 0: the first line of the block, and the line after it.
         let (start, end) = (block.first()?.line - 1, block.last()?.line);
         let is_marked = start > 0 && has_marker(start - 1, BEGIN);
-        let range = offset(start - usize::from(is_marked))..offset(end + usize::from(has_marker(end, END)));
+        let range =
+            offset(start - usize::from(is_marked))..offset(end + usize::from(has_marker(end, END)));
         (is_marked || is_stub_zone(block)).then_some((block, range))
     })
 }
 
 /// Whether a server block equals the stub zone, apart from its port and addresses.
 fn is_stub_zone(block: &[Token]) -> bool {
-    let model = stub_zone(Ipv4Addr::UNSPECIFIED.into(), &Listen { port: 53, bind: String::new() });
+    let model = stub_zone(
+        Ipv4Addr::UNSPECIFIED.into(),
+        &Listen {
+            port: 53,
+            bind: String::new(),
+        },
+    );
     tokenize(&model).is_ok_and(|model| fixed_words(&model) == fixed_words(block))
 }
 
 /// The words of a server block without its key, the plugin `bind`, and the upstream.
 fn fixed_words(block: &[Token]) -> Vec<&str> {
-    let lines = block.get(1..).unwrap_or_default().chunk_by(|one, other| one.line == other.line);
+    let lines = block
+        .get(1..)
+        .unwrap_or_default()
+        .chunk_by(|one, other| one.line == other.line);
     let fixed = lines.flat_map(|line| match line {
         [plugin, ..] if plugin.text == "bind" => &[],
         [plugin, _, _] if plugin.text == "forward" => line.get(..2).unwrap_or_default(),

@@ -25,16 +25,23 @@ pub(super) fn edit(config_map: &Value, dns: Option<IpAddr>) -> Result<Edit, Core
     if written.is_none() && address.is_none() {
         return Ok((ZoneChange::None, Value::Null));
     }
-    let mut domains: Map<String, Value> = match text(config_map, "/data/stubDomains").map(str::trim) {
+    let mut domains: Map<String, Value> = match text(config_map, "/data/stubDomains").map(str::trim)
+    {
         None | Some("") => Map::new(),
         Some(domains) => serde_json::from_str(domains).map_err(CoreDnsError::StubDomains)?,
     };
     let forwards_to = |address: &str| domains.get(ZONE) == Some(&json!([address]));
-    let is_ours = written.into_iter().chain(address.as_deref()).any(forwards_to);
+    let is_ours = written
+        .into_iter()
+        .chain(address.as_deref())
+        .any(forwards_to);
     let before = if is_ours { domains.remove(ZONE) } else { None };
     if let Some(address) = &address {
         if let Some(domain) = domains.keys().find(|domain| is_in_zone(domain)) {
-            return Err(CoreDnsError::Taken { what: CONFIG_MAP.what, entry: domain.clone() });
+            return Err(CoreDnsError::Taken {
+                what: CONFIG_MAP.what,
+                entry: domain.clone(),
+            });
         }
         domains.insert(ZONE.to_owned(), json!([address]));
     }

@@ -93,5 +93,7 @@ corefile: |
 }
 
 fn indent(text: &str, spaces: usize) -> String {
-    text.lines().map(|line| " ".repeat(spaces) + line + "\n").collect()
+    text.lines()
+        .map(|line| " ".repeat(spaces) + line + "\n")
+        .collect()
 }

@@ -42,13 +42,19 @@ impl Object<'_> {
         edit: impl Fn(&Value) -> Result<Edit, CoreDnsError>,
     ) -> Result<ZoneChange, CoreDnsError> {
         for _ in 0..MAX_ATTEMPTS {
-            let Some(before) = self.read(client).await? else { return Ok(ZoneChange::None) };
+            let Some(before) = self.read(client).await? else {
+                return Ok(ZoneChange::None);
+            };
             let (change, patch) = edit(&before)?;
             if change == ZoneChange::None {
                 return Ok(change);
             }
             if let Some(after) = self.patch_version(client, &before, patch).await? {
-                tracing::info!(object = self.what, ?change, "changed the stub zone for clusterset.local");
+                tracing::info!(
+                    object = self.what,
+                    ?change,
+                    "changed the stub zone for clusterset.local"
+                );
                 self.return_fields(client, &before, &after).await?;
                 return Ok(change);
             }
@@ -59,9 +65,19 @@ impl Object<'_> {
     /// Creates the object, unless another client has just done that.
     pub(super) async fn create(self, client: &Client, object: &Value) -> Result<(), CoreDnsError> {
         let (collection, _) = self.path.rsplit_once('/').unwrap_or_default();
-        let (path, body) = (format!("{collection}?fieldManager={FIELD_MANAGER}"), object.to_string());
-        let response =
-            call::call(client, Method::POST, &path, call::JSON, call::JSON, body.into_bytes()).await?;
+        let (path, body) = (
+            format!("{collection}?fieldManager={FIELD_MANAGER}"),
+            object.to_string(),
+        );
+        let response = call::call(
+            client,
+            Method::POST,
+            &path,
+            call::JSON,
+            call::JSON,
+            body.into_bytes(),
+        )
+        .await?;
         if response.status == StatusCode::CONFLICT {
             return Ok(());
         }
@@ -69,7 +85,11 @@ impl Object<'_> {
     }
 
     /// Sends a JSON merge patch. Returns the new object, or `None` after a conflict.
-    pub(super) async fn patch(self, client: &Client, patch: &Value) -> Result<Option<Value>, CoreDnsError> {
+    pub(super) async fn patch(
+        self,
+        client: &Client,
+        patch: &Value,
+    ) -> Result<Option<Value>, CoreDnsError> {
         let path = format!("{}?fieldManager={FIELD_MANAGER}", self.path);
         let response = call::patch(client, &path, call::MERGE, patch).await?;
         if response.status == StatusCode::CONFLICT {
@@ -86,11 +106,14 @@ impl Object<'_> {
         version: &Value,
         mut patch: Value,
     ) -> Result<Option<Value>, CoreDnsError> {
-        let metadata =
-            patch.as_object_mut().map(|patch| patch.entry("metadata").or_insert_with(|| json!({})));
+        let metadata = patch
+            .as_object_mut()
+            .map(|patch| patch.entry("metadata").or_insert_with(|| json!({})));
         if let Some(Value::Object(metadata)) = metadata {
-            metadata
-                .insert("resourceVersion".to_owned(), json!(version.pointer("/metadata/resourceVersion")));
+            metadata.insert(
+                "resourceVersion".to_owned(),
+                json!(version.pointer("/metadata/resourceVersion")),
+            );
         }
         self.patch(client, &patch).await
     }
@@ -98,11 +121,23 @@ impl Object<'_> {
     /// A write takes the changed field from its manager. If that manager uses server-side apply, as the add-ons of EKS
     /// do, its next apply would fail with a conflict, so it gets the field back. A field that an operator has edited
     /// keeps its conflict, which protects the edit.
-    async fn return_fields(self, client: &Client, before: &Value, after: &Value) -> Result<(), CoreDnsError> {
+    async fn return_fields(
+        self,
+        client: &Client,
+        before: &Value,
+        after: &Value,
+    ) -> Result<(), CoreDnsError> {
         let (managers, remaining) = (managed_fields(before), managed_fields(after));
-        let applies =
-            |manager: &&Value| manager.get("operation").is_some_and(|operation| operation == "Apply");
-        if managers.iter().filter(applies).all(|manager| remaining.contains(manager)) {
+        let applies = |manager: &&Value| {
+            manager
+                .get("operation")
+                .is_some_and(|operation| operation == "Apply")
+        };
+        if managers
+            .iter()
+            .filter(applies)
+            .all(|manager| remaining.contains(manager))
+        {
             return Ok(());
         }
         let patch = json!({"metadata": {"managedFields": managers}});
@@ -120,7 +155,12 @@ impl Object<'_> {
             return Ok(());
         }
         let (status, message) = (response.status.as_u16(), response.error_status().message);
-        Err(CoreDnsError::Refused { verb, what: self.what, status, message })
+        Err(CoreDnsError::Refused {
+            verb,
+            what: self.what,
+            status,
+            message,
+        })
     }
 
     /// As [`Self::read`], but a missing object is an error.
@@ -138,7 +178,10 @@ pub(super) fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
 
 /// The list at a JSON pointer; empty if there is none.
 pub(super) fn list<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
-    object.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+    object
+        .pointer(pointer)
+        .and_then(Value::as_array)
+        .map_or(&[], Vec::as_slice)
 }
 
 fn managed_fields(object: &Value) -> &[Value] {

@@ -23,21 +23,35 @@ pub(super) fn server(dns: IpAddr) -> Value {
 
 /// Forwards the zone to `dns`, or removes our entry. A merge patch replaces a list, so it repeats the other entries.
 pub(super) fn edit(operator: &Value, dns: Option<IpAddr>) -> Result<Edit, CoreDnsError> {
-    let is_ours = |server: &&Value| text(server, "/name") == Some(NAME) && list(server, "/zones") == [ZONE];
+    let is_ours =
+        |server: &&Value| text(server, "/name") == Some(NAME) && list(server, "/zones") == [ZONE];
     let (ours, mut servers): (Vec<&Value>, Vec<&Value>) =
         list(operator, "/spec/servers").iter().partition(is_ours);
-    let serves_zone =
-        |server: &Value| list(server, "/zones").iter().filter_map(Value::as_str).any(is_in_zone);
+    let serves_zone = |server: &Value| {
+        list(server, "/zones")
+            .iter()
+            .filter_map(Value::as_str)
+            .any(is_in_zone)
+    };
     if dns.is_some()
         && let Some(other) = servers.iter().find(|server| serves_zone(server))
     {
         let entry = text(other, "/name").unwrap_or_default().to_owned();
-        return Err(CoreDnsError::Taken { what: DNS.what, entry });
+        return Err(CoreDnsError::Taken {
+            what: DNS.what,
+            entry,
+        });
     }
     let wanted = dns.map(server);
     // The API server adds defaults to an entry, so only the upstreams are compared.
     let upstreams = |server| list(server, "/forwardPlugin/upstreams");
-    let change = ZoneChange::between(ours.first().copied().map(upstreams), wanted.as_ref().map(upstreams));
+    let change = ZoneChange::between(
+        ours.first().copied().map(upstreams),
+        wanted.as_ref().map(upstreams),
+    );
     servers.extend(&wanted);
-    Ok((change, json!({"spec": {"servers": (!servers.is_empty()).then_some(servers)}})))
+    Ok((
+        change,
+        json!({"spec": {"servers": (!servers.is_empty()).then_some(servers)}}),
+    ))
 }

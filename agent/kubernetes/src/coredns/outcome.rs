@@ -114,7 +114,14 @@ impl From<CallError> for CoreDnsError {
 impl EditResult {
     /// The result for a DNS server that reloads its configuration.
     pub(super) fn reloaded(change: ZoneChange) -> Self {
-        Self { change, restart: if change == ZoneChange::None { Restart::None } else { Restart::Reload } }
+        Self {
+            change,
+            restart: if change == ZoneChange::None {
+                Restart::None
+            } else {
+                Restart::Reload
+            },
+        }
     }
 }
 

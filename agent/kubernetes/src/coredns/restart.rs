@@ -43,22 +43,37 @@ impl Configuration<'_> {
         if policy == RestartPolicy::IfNeeded && self.has_reload {
             return Ok(EditResult::reloaded(change));
         }
-        Ok(EditResult { change, restart: self.restart_pods(client, change).await? })
+        Ok(EditResult {
+            change,
+            restart: self.restart_pods(client, change).await?,
+        })
     }
 
     /// Restarts the pods, unless they were started with this configuration or never had the stub zone.
-    async fn restart_pods(self, client: &Client, change: ZoneChange) -> Result<Restart, CoreDnsError> {
+    async fn restart_pods(
+        self,
+        client: &Client,
+        change: ZoneChange,
+    ) -> Result<Restart, CoreDnsError> {
         let deployment = DEPLOYMENT.require(client).await?;
-        let hash: String =
-            Sha256::digest(self.text).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+        let hash: String = Sha256::digest(self.text)
+            .iter()
+            .take(8)
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
         let annotations = deployment.pointer("/spec/template/metadata/annotations");
-        let started_with = annotations.and_then(|annotations| annotations.get(ANNOTATION)?.as_str());
-        let never_had_zone = !self.has_stub_zone && started_with.is_none() && change == ZoneChange::None;
+        let started_with =
+            annotations.and_then(|annotations| annotations.get(ANNOTATION)?.as_str());
+        let never_had_zone =
+            !self.has_stub_zone && started_with.is_none() && change == ZoneChange::None;
         if never_had_zone || started_with.is_some_and(|started_with| started_with == hash) {
             return Ok(Restart::None);
         }
         let body = json!({"spec": {"template": {"metadata": {"annotations": {ANNOTATION: hash}}}}});
-        DEPLOYMENT.patch(client, &body).await?.ok_or(CoreDnsError::Contended(DEPLOYMENT.what))?;
+        DEPLOYMENT
+            .patch(client, &body)
+            .await?
+            .ok_or(CoreDnsError::Contended(DEPLOYMENT.what))?;
         Ok(Restart::Rollout)
     }
 }

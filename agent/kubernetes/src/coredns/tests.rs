@@ -19,7 +19,10 @@ const CRLF: &str = include_str!("../../tests/golden/coredns/crlf.before");
 const CRLF_AFTER: &str = include_str!("../../tests/golden/coredns/crlf.after");
 
 fn insert(corefile: &str, dns: &str) -> Result<String, CorefileError> {
-    insert_block(corefile, &stub_zone(dns.parse().unwrap(), &listen(corefile)))
+    insert_block(
+        corefile,
+        &stub_zone(dns.parse().unwrap(), &listen(corefile)),
+    )
 }
 
 #[test]
@@ -31,7 +34,11 @@ fn block_is_inserted_and_removed_without_other_changes() {
     ];
     for (before, after, dns) in golden {
         assert_eq!(insert(before, dns).unwrap(), after);
-        assert_eq!(insert(after, dns).unwrap(), after, "a second insertion changes nothing");
+        assert_eq!(
+            insert(after, dns).unwrap(),
+            after,
+            "a second insertion changes nothing"
+        );
         assert_eq!(remove_block(after).unwrap(), before);
         assert_eq!(remove_block(before).unwrap(), before);
     }
@@ -39,7 +46,8 @@ fn block_is_inserted_and_removed_without_other_changes() {
 
 #[test]
 fn new_address_updates_the_block_in_place() {
-    let moved = insert(KUBEADM, "10.96.0.1").unwrap() + "other.example {\n    forward . 10.0.0.1\n}\n";
+    let moved =
+        insert(KUBEADM, "10.96.0.1").unwrap() + "other.example {\n    forward . 10.0.0.1\n}\n";
     let after = insert(&moved, "10.96.0.53").unwrap();
     assert_eq!(after, moved.replace("10.96.0.1\n", "10.96.0.53\n"));
     assert_eq!(
@@ -51,24 +59,41 @@ fn new_address_updates_the_block_in_place() {
 #[test]
 fn block_is_recognized_after_a_migration() {
     let (others, _) = KUBEADM_MIGRATED.split_once("clusterset.local").unwrap();
-    assert_eq!(insert(KUBEADM_MIGRATED, "10.96.0.53").unwrap(), KUBEADM_MIGRATED);
+    assert_eq!(
+        insert(KUBEADM_MIGRATED, "10.96.0.53").unwrap(),
+        KUBEADM_MIGRATED
+    );
     assert_eq!(remove_block(KUBEADM_MIGRATED).unwrap(), others);
-    assert_eq!(insert(KUBEADM_MIGRATED, "fd00::53").unwrap(), insert(others, "fd00::53").unwrap());
+    assert_eq!(
+        insert(KUBEADM_MIGRATED, "fd00::53").unwrap(),
+        insert(others, "fd00::53").unwrap()
+    );
 }
 
 #[test]
 fn block_is_recognized_by_its_content_or_its_marker() {
-    let listen = Listen { port: 5353, bind: "10.0.0.1 10.0.0.2".to_owned() };
+    let listen = Listen {
+        port: 5353,
+        bind: "10.0.0.1 10.0.0.2".to_owned(),
+    };
     let block = stub_zone("fd00::53".parse().unwrap(), &listen);
     let edited = block.replace("errors", "log");
     let other = "a.example {\n}\n";
     // The text after the main block, and what remains of it; `None`: all.
     let cases = [
         (block.clone(), Some("")),
-        (block.replace("    ", "\t").replace("errors", "errors # note\n"), Some("")),
+        (
+            block
+                .replace("    ", "\t")
+                .replace("errors", "errors # note\n"),
+            Some(""),
+        ),
         (format!("# BEGIN isthmus\n{block}{other}"), Some(other)),
         (format!("{block}# END isthmus\n"), Some("")),
-        (format!("# BEGIN isthmus\n{edited}# END isthmus\n"), Some("")),
+        (
+            format!("# BEGIN isthmus\n{edited}# END isthmus\n"),
+            Some(""),
+        ),
         (format!("# BEGIN isthmus\n{other}# END isthmus\n"), None),
         (edited, None),
         (block.replace(":53\n", ":53 10.0.0.9\n"), None),
@@ -78,7 +103,11 @@ fn block_is_recognized_by_its_content_or_its_marker() {
     ];
     for (text, rest) in cases {
         let removed = remove_block(&format!("{KUBEADM}{text}")).unwrap();
-        assert_eq!(removed, format!("{KUBEADM}{}", rest.unwrap_or(&text)), "{text}");
+        assert_eq!(
+            removed,
+            format!("{KUBEADM}{}", rest.unwrap_or(&text)),
+            "{text}"
+        );
     }
 }
 
@@ -93,19 +122,28 @@ fn existing_stub_zone_is_an_error_with_its_line() {
     for stanza in stanzas {
         let corefile = format!("{KUBEADM}{stanza} {{\n    forward . 10.0.0.1\n}}\n");
         let error = insert(&corefile, "10.96.0.53").unwrap_err();
-        let CorefileError::Taken { line, .. } = error else { panic!("{stanza}: {error}") };
+        let CorefileError::Taken { line, .. } = error else {
+            panic!("{stanza}: {error}")
+        };
         assert_eq!(line, KUBEADM.lines().count() + 1, "{stanza}");
         assert!(error.to_string().contains("remove that block"));
     }
     let plugin = KUBEADM.replace("    loop\n", "    multicluster clusterset.local\n");
-    assert!(matches!(insert(&plugin, "10.96.0.53"), Err(CorefileError::Taken { .. })));
+    assert!(matches!(
+        insert(&plugin, "10.96.0.53"),
+        Err(CorefileError::Taken { .. })
+    ));
     // Comments and other names that end with the same text do not count.
-    let harmless =
-        KUBEADM.replace("    loop\n", "    # clusterset.local\n    rewrite name a.notclusterset.local b\n");
+    let harmless = KUBEADM.replace(
+        "    loop\n",
+        "    # clusterset.local\n    rewrite name a.notclusterset.local b\n",
+    );
     assert!(insert(&harmless, "10.96.0.53").is_ok());
     // The reported line includes isthmus' own block.
     let below = format!("{KUBEADM_AFTER}clusterset.local {{\n}}\n");
-    let Err(CorefileError::Taken { line, .. }) = insert(&below, "10.96.0.53") else { panic!("no error") };
+    let Err(CorefileError::Taken { line, .. }) = insert(&below, "10.96.0.53") else {
+        panic!("no error")
+    };
     assert_eq!(line, KUBEADM_AFTER.lines().count() + 1);
 }
 
@@ -114,7 +152,10 @@ fn invalid_corefile_is_not_changed() {
     let odd = [
         (".:53 {\n    errors\n", CorefileError::Braces { line: 3 }),
         (".:53 {\n}\n}\n", CorefileError::Braces { line: 3 }),
-        (".:53 {\n    log \"x\n}\n", CorefileError::OpenQuote { line: 2 }),
+        (
+            ".:53 {\n    log \"x\n}\n",
+            CorefileError::OpenQuote { line: 2 },
+        ),
         (".\nerrors\nforward . 10.0.0.1\n", CorefileError::NoBraces),
     ];
     for (corefile, error) in odd {
@@ -136,8 +177,13 @@ fn stub_zone_binds_the_addresses_of_the_other_blocks() {
 fn reload_is_recognized_only_as_a_plugin() {
     assert!(has_reload(KUBEADM) && has_reload(CRLF));
     assert!(!has_reload(OTHER_PORT));
-    assert!(!has_reload(".:53 {\n    # reload\n    forward . reload\n}\n"));
-    assert!(!has_reload(".:53 {\n    health {\n        reload\n    }\n}\n"), "an option of another plugin");
+    assert!(!has_reload(
+        ".:53 {\n    # reload\n    forward . reload\n}\n"
+    ));
+    assert!(
+        !has_reload(".:53 {\n    health {\n        reload\n    }\n}\n"),
+        "an option of another plugin"
+    );
 }
 
 proptest! {
@@ -163,14 +209,21 @@ fn cluster(corefile: &str) -> FakeApiServer {
             &key("configmaps", "kube-system/coredns"),
             json!({"data": {"Corefile": corefile, "other": "kept"}}),
         );
-        store
-            .put(&key("deployments", "kube-system/coredns"), json!({"spec": {"template": {"metadata": {}}}}));
+        store.put(
+            &key("deployments", "kube-system/coredns"),
+            json!({"spec": {"template": {"metadata": {}}}}),
+        );
     });
     fake
 }
 
 fn corefile(fake: &FakeApiServer) -> Value {
-    fake.edit(|store| store.get(&key("configmaps", "kube-system/coredns")).unwrap()["data"].clone())
+    fake.edit(|store| {
+        store
+            .get(&key("configmaps", "kube-system/coredns"))
+            .unwrap()["data"]
+            .clone()
+    })
 }
 
 #[tokio::test(start_paused = true)]
@@ -178,15 +231,39 @@ async fn corefile_is_edited_without_restart_if_coredns_reloads() {
     let fake = cluster(KUBEADM);
     let (client, dns) = (fake.client(), "10.96.0.53".parse().unwrap());
     let edited = apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap();
-    assert_eq!(edited, EditResult { change: ZoneChange::Added, restart: Restart::Reload });
-    assert_eq!(corefile(&fake), json!({"Corefile": KUBEADM_AFTER, "other": "kept"}));
+    assert_eq!(
+        edited,
+        EditResult {
+            change: ZoneChange::Added,
+            restart: Restart::Reload
+        }
+    );
+    assert_eq!(
+        corefile(&fake),
+        json!({"Corefile": KUBEADM_AFTER, "other": "kept"})
+    );
     fake.clear_calls();
     let edited = apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap();
-    assert_eq!(edited.to_string(), "the configuration of the cluster's DNS is up to date");
+    assert_eq!(
+        edited.to_string(),
+        "the configuration of the cluster's DNS is up to date"
+    );
     assert!(fake.calls().iter().all(|call| call.method == Method::GET));
-    assert_eq!(remove(&client, RestartPolicy::IfNeeded).await.unwrap().change, ZoneChange::Removed);
+    assert_eq!(
+        remove(&client, RestartPolicy::IfNeeded)
+            .await
+            .unwrap()
+            .change,
+        ZoneChange::Removed
+    );
     assert_eq!(corefile(&fake)["Corefile"], KUBEADM);
-    assert_eq!(remove(&client, RestartPolicy::IfNeeded).await.unwrap().change, ZoneChange::None);
+    assert_eq!(
+        remove(&client, RestartPolicy::IfNeeded)
+            .await
+            .unwrap()
+            .change,
+        ZoneChange::None
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -195,24 +272,45 @@ async fn coredns_without_reload_is_restarted_once_even_after_a_failure() {
     let (client, dns) = (fake.client(), "fd00::53".parse().unwrap());
     assert_eq!(
         remove(&client, RestartPolicy::IfNeeded).await.unwrap(),
-        EditResult { change: ZoneChange::None, restart: Restart::None }
+        EditResult {
+            change: ZoneChange::None,
+            restart: Restart::None
+        }
     );
-    fake.inject("deployments", 1, Fault::Respond(403, r#"{"message":"no"}"#.into(), None));
-    let error = apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap_err();
+    fake.inject(
+        "deployments",
+        1,
+        Fault::Respond(403, r#"{"message":"no"}"#.into(), None),
+    );
+    let error = apply(&client, dns, RestartPolicy::IfNeeded)
+        .await
+        .unwrap_err();
     assert_eq!(
         error.to_string(),
         "the API server rejected the request to read Deployment kube-system/coredns (403): no"
     );
     assert_eq!(
         apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap(),
-        EditResult { change: ZoneChange::None, restart: Restart::Rollout }
+        EditResult {
+            change: ZoneChange::None,
+            restart: Restart::Rollout
+        }
     );
     assert_eq!(
         apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap(),
-        EditResult { change: ZoneChange::None, restart: Restart::None }
+        EditResult {
+            change: ZoneChange::None,
+            restart: Restart::None
+        }
     );
     let removed = remove(&client, RestartPolicy::IfNeeded).await.unwrap();
-    assert_eq!(removed, EditResult { change: ZoneChange::Removed, restart: Restart::Rollout });
+    assert_eq!(
+        removed,
+        EditResult {
+            change: ZoneChange::Removed,
+            restart: Restart::Rollout
+        }
+    );
     assert!(removed.to_string().contains("rolling restart"));
 }
 
@@ -220,9 +318,27 @@ async fn coredns_without_reload_is_restarted_once_even_after_a_failure() {
 async fn forced_restart_happens_once_per_corefile() {
     let fake = cluster(KUBEADM);
     let (client, dns) = (fake.client(), "10.96.0.53".parse().unwrap());
-    assert_eq!(apply(&client, dns, RestartPolicy::Always).await.unwrap().restart, Restart::Rollout);
-    assert_eq!(apply(&client, dns, RestartPolicy::Always).await.unwrap().restart, Restart::None);
-    assert_eq!(remove(&client, RestartPolicy::Always).await.unwrap().restart, Restart::Rollout);
+    assert_eq!(
+        apply(&client, dns, RestartPolicy::Always)
+            .await
+            .unwrap()
+            .restart,
+        Restart::Rollout
+    );
+    assert_eq!(
+        apply(&client, dns, RestartPolicy::Always)
+            .await
+            .unwrap()
+            .restart,
+        Restart::None
+    );
+    assert_eq!(
+        remove(&client, RestartPolicy::Always)
+            .await
+            .unwrap()
+            .restart,
+        Restart::Rollout
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -233,10 +349,18 @@ async fn concurrent_change_is_kept() {
     let concurrent_change = async move {
         tokio::time::sleep(std::time::Duration::from_millis(15)).await;
         let path = key("configmaps", "kube-system/coredns");
-        other.edit(|store| store.change(&path, |value| value["data"]["Corefile"] = OTHER_PORT.into()));
+        other.edit(|store| {
+            store.change(&path, |value| value["data"]["Corefile"] = OTHER_PORT.into())
+        });
     };
-    let (edited, ()) =
-        tokio::join!(apply(&client, "fd00::53".parse().unwrap(), RestartPolicy::IfNeeded), concurrent_change);
+    let (edited, ()) = tokio::join!(
+        apply(
+            &client,
+            "fd00::53".parse().unwrap(),
+            RestartPolicy::IfNeeded
+        ),
+        concurrent_change
+    );
     assert_eq!(edited.unwrap().change, ZoneChange::Added);
     assert_eq!(corefile(&fake)["Corefile"], OTHER_PORT_AFTER);
 }
@@ -253,38 +377,119 @@ async fn managed_cluster_gets_the_stub_zone_in_coredns_custom() {
             fake.edit(|store| store.put(&custom, json!({"data": {"other.server": "a.b {\n}"}})));
         }
         let (client, dns) = (fake.client(), "10.96.0.53".parse().unwrap());
-        assert_eq!(apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap().change, ZoneChange::Added);
+        assert_eq!(
+            apply(&client, dns, RestartPolicy::IfNeeded)
+                .await
+                .unwrap()
+                .change,
+            ZoneChange::Added
+        );
         assert_eq!(corefile(&fake)["Corefile"], managed);
         let files = fake.edit(|store| store.get(&custom).unwrap()["data"].clone());
-        assert_eq!((&files["isthmus.server"], files.get("other.server").is_some()), (&json!(block), exists));
-        assert_eq!(apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap().change, ZoneChange::None);
+        assert_eq!(
+            (
+                &files["isthmus.server"],
+                files.get("other.server").is_some()
+            ),
+            (&json!(block), exists)
+        );
+        assert_eq!(
+            apply(&client, dns, RestartPolicy::IfNeeded)
+                .await
+                .unwrap()
+                .change,
+            ZoneChange::None
+        );
         let removed = remove(&client, RestartPolicy::IfNeeded).await.unwrap();
-        assert_eq!(removed, EditResult { change: ZoneChange::Removed, restart: Restart::Reload });
+        assert_eq!(
+            removed,
+            EditResult {
+                change: ZoneChange::Removed,
+                restart: Restart::Reload
+            }
+        );
         let files = fake.edit(|store| store.get(&custom).unwrap()["data"].clone());
-        assert_eq!((files.get("isthmus.server"), files.get("other.server").is_some()), (None, exists));
+        assert_eq!(
+            (
+                files.get("isthmus.server"),
+                files.get("other.server").is_some()
+            ),
+            (None, exists)
+        );
     }
     let fake = cluster(&managed);
-    fake.edit(|store| store.put(&custom, json!({"data": {"own.server": "clusterset.local {\n}"}})));
-    let error = apply(&fake.client(), "10.96.0.53".parse().unwrap(), RestartPolicy::IfNeeded).await;
-    assert!(matches!(error, Err(CoreDnsError::Taken { .. })), "{error:?}");
+    fake.edit(|store| {
+        store.put(
+            &custom,
+            json!({"data": {"own.server": "clusterset.local {\n}"}}),
+        )
+    });
+    let error = apply(
+        &fake.client(),
+        "10.96.0.53".parse().unwrap(),
+        RestartPolicy::IfNeeded,
+    )
+    .await;
+    assert!(
+        matches!(error, Err(CoreDnsError::Taken { .. })),
+        "{error:?}"
+    );
     let fake = cluster(&format!("{managed}clusterset.local {{\n}}\n"));
-    let error = apply(&fake.client(), "10.96.0.53".parse().unwrap(), RestartPolicy::IfNeeded).await;
-    assert!(matches!(error, Err(CoreDnsError::Corefile(_, CorefileError::Taken { .. }))), "{error:?}");
+    let error = apply(
+        &fake.client(),
+        "10.96.0.53".parse().unwrap(),
+        RestartPolicy::IfNeeded,
+    )
+    .await;
+    assert!(
+        matches!(
+            error,
+            Err(CoreDnsError::Corefile(_, CorefileError::Taken { .. }))
+        ),
+        "{error:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn missing_corefile_error_names_the_next_step() {
-    let error = apply(&FakeApiServer::new().client(), "10.96.0.53".parse().unwrap(), RestartPolicy::IfNeeded)
-        .await
-        .unwrap_err();
-    assert!(error.to_string().contains("isthmus-agent coredns print"), "{error}");
-    assert!(error.to_string().contains("NAME-clusterset.NAMESPACE.svc.cluster.local"), "{error}");
+    let error = apply(
+        &FakeApiServer::new().client(),
+        "10.96.0.53".parse().unwrap(),
+        RestartPolicy::IfNeeded,
+    )
+    .await
+    .unwrap_err();
+    assert!(
+        error.to_string().contains("isthmus-agent coredns print"),
+        "{error}"
+    );
+    assert!(
+        error
+            .to_string()
+            .contains("NAME-clusterset.NAMESPACE.svc.cluster.local"),
+        "{error}"
+    );
     // The DNS cache of the nodes gets the zone, too.
     let fake = cluster(KUBEADM);
     let node_local = key("configmaps", "kube-system/node-local-dns");
     fake.edit(|store| store.put(&node_local, json!({"data": {"Corefile": KUBEADM}})));
-    apply(&fake.client(), "10.96.0.53".parse().unwrap(), RestartPolicy::IfNeeded).await.unwrap();
-    assert_eq!(fake.edit(|store| store.get(&node_local).unwrap()["data"]["Corefile"].clone()), KUBEADM_AFTER);
-    let removed = remove(&FakeApiServer::new().client(), RestartPolicy::IfNeeded).await.unwrap();
-    assert_eq!(removed.change, ZoneChange::None, "there is nothing to remove");
+    apply(
+        &fake.client(),
+        "10.96.0.53".parse().unwrap(),
+        RestartPolicy::IfNeeded,
+    )
+    .await
+    .unwrap();
+    assert_eq!(
+        fake.edit(|store| store.get(&node_local).unwrap()["data"]["Corefile"].clone()),
+        KUBEADM_AFTER
+    );
+    let removed = remove(&FakeApiServer::new().client(), RestartPolicy::IfNeeded)
+        .await
+        .unwrap();
+    assert_eq!(
+        removed.change,
+        ZoneChange::None,
+        "there is nothing to remove"
+    );
 }

@@ -15,9 +15,21 @@ impl Observation {
         let version = &lease.metadata.resource_version;
         self.0.take_if(|(seen, _)| seen != version);
         let (_, since) = self.0.get_or_insert_with(|| (version.clone(), now));
-        let name = lease.spec.as_ref()?.holder_identity.clone().filter(|name| !name.is_empty())?;
-        let address = lease.metadata.annotations.as_ref().and_then(|all| all.get(ADDRESS).cloned());
-        (now < *since + DURATION).then(|| Replica { name, address: address.unwrap_or_default() })
+        let name = lease
+            .spec
+            .as_ref()?
+            .holder_identity
+            .clone()
+            .filter(|name| !name.is_empty())?;
+        let address = lease
+            .metadata
+            .annotations
+            .as_ref()
+            .and_then(|all| all.get(ADDRESS).cloned());
+        (now < *since + DURATION).then(|| Replica {
+            name,
+            address: address.unwrap_or_default(),
+        })
     }
 
     /// When the last version expires.
@@ -36,16 +48,32 @@ mod tests {
     fn lease_expires_when_its_version_stays_the_same() {
         // The time in the Lease is from a clock that is years behind.
         let lease = |version: &str, holder: &str| -> Lease {
-            let spec = json!({ "holderIdentity": holder, "renewTime": "2001-01-01T00:00:00.000000Z" });
-            serde_json::from_value(json!({ "metadata": { "resourceVersion": version }, "spec": spec }))
-                .unwrap()
+            let spec =
+                json!({ "holderIdentity": holder, "renewTime": "2001-01-01T00:00:00.000000Z" });
+            serde_json::from_value(
+                json!({ "metadata": { "resourceVersion": version }, "spec": spec }),
+            )
+            .unwrap()
         };
         let (mut seen, start) = (Observation::default(), Instant::now());
-        let mut holder = |lease: Lease, after| seen.holder(&lease, start + after).map(|replica| replica.name);
-        assert_eq!(holder(lease("1", "a"), std::time::Duration::ZERO).as_deref(), Some("a"));
+        let mut holder = |lease: Lease, after| {
+            seen.holder(&lease, start + after)
+                .map(|replica| replica.name)
+        };
+        assert_eq!(
+            holder(lease("1", "a"), std::time::Duration::ZERO).as_deref(),
+            Some("a")
+        );
         assert_eq!(holder(lease("2", "a"), DURATION).as_deref(), Some("a"));
-        assert_eq!(holder(lease("2", "a"), DURATION * 3 / 2).as_deref(), Some("a"));
+        assert_eq!(
+            holder(lease("2", "a"), DURATION * 3 / 2).as_deref(),
+            Some("a")
+        );
         assert_eq!(holder(lease("2", "a"), DURATION * 2), None);
-        assert_eq!(holder(lease("3", ""), DURATION * 2), None, "a released Lease is free at once");
+        assert_eq!(
+            holder(lease("3", ""), DURATION * 2),
+            None,
+            "a released Lease is free at once"
+        );
     }
 }

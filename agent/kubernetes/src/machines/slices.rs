@@ -47,11 +47,16 @@ pub async fn run(
     let mut ready = Heartbeats::new();
     loop {
         let pass = async {
-            let (state, translation) = (Arc::clone(&source.borrow()), translations.borrow().clone());
+            let (state, translation) =
+                (Arc::clone(&source.borrow()), translations.borrow().clone());
             // Kubernetes deletes the slices of the last machine with its entry.
             let result = if state.loaded
                 && let Some(translation) = translation
-                && state.objects.workload_entries.values().any(|entry| entry.machine.is_some())
+                && state
+                    .objects
+                    .workload_entries
+                    .values()
+                    .any(|entry| entry.machine.is_some())
             {
                 reconcile(&client, &state.objects, &translation.mesh, &mut ready).await
             } else {
@@ -78,19 +83,30 @@ async fn reconcile(
     ready: &mut Heartbeats,
 ) -> Result<(), RequestError> {
     *ready = ready_machines(client, std::mem::take(ready)).await?;
-    let existing =
-        list(client, &format!("{SLICES}/endpointslices?labelSelector={SLICE_MANAGED_BY}%3D{SLICE_MANAGER}"))
-            .await?;
-    let mut existing: BTreeMap<_, EndpointSlice> =
-        existing.into_iter().map(|slice| (path(&slice), slice)).collect();
+    let existing = list(
+        client,
+        &format!("{SLICES}/endpointslices?labelSelector={SLICE_MANAGED_BY}%3D{SLICE_MANAGER}"),
+    )
+    .await?;
+    let mut existing: BTreeMap<_, EndpointSlice> = existing
+        .into_iter()
+        .map(|slice| (path(&slice), slice))
+        .collect();
     let (mut listed, mut services, mut result) = (None, Vec::<Service>::new(), Ok(()));
     for (key, entry) in &objects.workload_entries {
-        let Some(machine) = &entry.machine else { continue };
+        let Some(machine) = &entry.machine else {
+            continue;
+        };
         if listed.replace(&key.namespace) != Some(&key.namespace) {
-            services = list(client, &format!("/api/v1/namespaces/{}/services", key.namespace)).await?;
+            services = list(
+                client,
+                &format!("/api/v1/namespaces/{}/services", key.namespace),
+            )
+            .await?;
         }
         for service in &services {
-            let Some(slice) = endpoint_slice(mesh, service, key, entry, ready.contains_key(&machine.uid))
+            let Some(slice) =
+                endpoint_slice(mesh, service, key, entry, ready.contains_key(&machine.uid))
             else {
                 continue;
             };
@@ -100,17 +116,27 @@ async fn reconcile(
             {
                 let path = format!("{}?fieldManager={FIELD_MANAGER}&force=true", path(&slice));
                 result = result.and(
-                    call::patch(client, &path, call::APPLY, &json!(slice)).await?.require_success().map(drop),
+                    call::patch(client, &path, call::APPLY, &json!(slice))
+                        .await?
+                        .require_success()
+                        .map(drop),
                 );
             }
         }
     }
     for path in existing.keys() {
         result = result.and(
-            call::call(client, Method::DELETE, path, call::JSON, call::JSON, Vec::new())
-                .await?
-                .require_success()
-                .map(drop),
+            call::call(
+                client,
+                Method::DELETE,
+                path,
+                call::JSON,
+                call::JSON,
+                Vec::new(),
+            )
+            .await?
+            .require_success()
+            .map(drop),
         );
     }
     result
@@ -119,14 +145,24 @@ async fn reconcile(
 /// Also marks silent machines as unready, so that the next leader knows.
 async fn ready_machines(client: &Client, mut last: Heartbeats) -> Result<Heartbeats, RequestError> {
     let mut ready = Heartbeats::new();
-    for entry in list::<Entry>(client, &format!("{API}/workloadentries?labelSelector={GROUP_LABEL}")).await? {
-        let (Some("true"), Some(heartbeat)) =
-            (entry.annotation(READY), entry.annotation(HEARTBEAT).map(String::from))
-        else {
+    for entry in list::<Entry>(
+        client,
+        &format!("{API}/workloadentries?labelSelector={GROUP_LABEL}"),
+    )
+    .await?
+    {
+        let (Some("true"), Some(heartbeat)) = (
+            entry.annotation(READY),
+            entry.annotation(HEARTBEAT).map(String::from),
+        ) else {
             continue;
         };
-        let [namespace, name, uid] = [entry.metadata.namespace, entry.metadata.name, entry.metadata.uid]
-            .map(Option::unwrap_or_default);
+        let [namespace, name, uid] = [
+            entry.metadata.namespace,
+            entry.metadata.name,
+            entry.metadata.uid,
+        ]
+        .map(Option::unwrap_or_default);
         let since = last
             .remove(&uid)
             .filter(|(known, _)| *known == heartbeat)
@@ -139,7 +175,13 @@ async fn ready_machines(client: &Client, mut last: Heartbeats) -> Result<Heartbe
                 machine = name,
                 "the machine is unready, because it has no connection to an agent"
             );
-            MachineEntry { namespace, name, uid }.report(client, false).await?;
+            MachineEntry {
+                namespace,
+                name,
+                uid,
+            }
+            .report(client, false)
+            .await?;
         }
     }
     Ok(ready)
@@ -150,7 +192,11 @@ async fn list<T: DeserializeOwned>(client: &Client, path: &str) -> Result<Vec<T>
     struct List<T> {
         items: Vec<T>,
     }
-    Ok(call::get(client, path).await?.require_success()?.object::<List<T>>()?.items)
+    Ok(call::get(client, path)
+        .await?
+        .require_success()?
+        .object::<List<T>>()?
+        .items)
 }
 
 fn path(EndpointSlice { metadata, .. }: &EndpointSlice) -> String {

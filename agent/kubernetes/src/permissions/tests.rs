@@ -8,9 +8,15 @@ use super::*;
 fn rules_are_unique_and_specific() {
     let mut seen = BTreeSet::new();
     for rule in RULES {
-        assert!(seen.insert((rule.group, rule.resource, rule.scope, rule.name)), "{rule} is there twice");
+        assert!(
+            seen.insert((rule.group, rule.resource, rule.scope, rule.name)),
+            "{rule} is there twice"
+        );
         assert!(!rule.verbs.is_empty() && !rule.purpose.is_empty(), "{rule}");
-        assert!(rule.verbs.iter().all(|verb| *verb != "*") && rule.resource != "*", "{rule} is a wildcard");
+        assert!(
+            rule.verbs.iter().all(|verb| *verb != "*") && rule.resource != "*",
+            "{rule} is a wildcard"
+        );
     }
 }
 
@@ -29,7 +35,10 @@ fn secrets_are_never_listed() {
 #[test]
 fn missing_permission_is_readable() {
     let rule = *read_rule("discovery.k8s.io", "endpointslices").unwrap();
-    let missing = MissingPermission { rule, verbs: vec!["list", "watch"] };
+    let missing = MissingPermission {
+        rule,
+        verbs: vec!["list", "watch"],
+    };
     assert_eq!(
         missing.to_string(),
         "list, watch of discovery.k8s.io/endpointslices in the whole cluster: reads the endpoints of exported Services; \

@@ -9,7 +9,8 @@ pub(super) struct ObjectName<'a>(&'a str);
 impl<'a> ObjectName<'a> {
     pub(super) fn parse(name: &'a str) -> Option<Self> {
         let is_label = |label: &str| {
-            let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+            let is_allowed =
+                |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
             !label.is_empty() && label.bytes().all(is_allowed)
         };
         (name.len() <= 253 && name.split('.').all(is_label)).then_some(Self(name))

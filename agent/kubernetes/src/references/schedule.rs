@@ -75,15 +75,19 @@ impl Schedule {
         for request in self.wanted.difference(&last).cloned().collect::<Vec<_>>() {
             self.deadlines.push_back((now + DEADLINE, request.clone()));
             if !self.running.contains(&request) {
-                self.queue(Attempt::First, &request.0).due.insert((now, request.1));
+                self.queue(Attempt::First, &request.0)
+                    .due
+                    .insert((now, request.1));
             }
         }
-        self.deadlines.retain(|(_, request)| self.wanted.contains(request));
+        self.deadlines
+            .retain(|(_, request)| self.wanted.contains(request));
         for queues in self.queues.values_mut() {
             queues.retain(|namespace, queue| {
-                queue
-                    .due
-                    .retain(|(_, reference)| self.wanted.contains(&(namespace.clone(), reference.clone())));
+                queue.due.retain(|(_, reference)| {
+                    self.wanted
+                        .contains(&(namespace.clone(), reference.clone()))
+                });
                 queue.running > 0 || !queue.due.is_empty()
             });
         }
@@ -97,14 +101,21 @@ impl Schedule {
 
     /// Takes a read that can start now.
     pub(super) fn start(&mut self, now: Instant) -> Option<(Attempt, Request)> {
-        let due = self.available().filter(|(at, ..)| *at <= now).min_by_key(|(.., queue)| queue.turn);
-        let (attempt, namespace) = due.map(|(_, attempt, namespace, _)| (attempt, namespace.clone()))?;
+        let due = self
+            .available()
+            .filter(|(at, ..)| *at <= now)
+            .min_by_key(|(.., queue)| queue.turn);
+        let (attempt, namespace) =
+            due.map(|(_, attempt, namespace, _)| (attempt, namespace.clone()))?;
         self.turns += 1;
         let turn = self.turns;
         let queue = self.queue(attempt, &namespace);
         // The newest reference does not wait for the backlog of its namespace.
-        let (_, reference) =
-            if attempt == Attempt::First { queue.due.pop_last() } else { queue.due.pop_first() }?;
+        let (_, reference) = if attempt == Attempt::First {
+            queue.due.pop_last()
+        } else {
+            queue.due.pop_first()
+        }?;
         (queue.running, queue.turn) = (queue.running + 1, turn);
         self.running.insert((namespace.clone(), reference.clone()));
         Some((attempt, (namespace, reference)))
@@ -134,7 +145,9 @@ impl Schedule {
             Outcome::Missing => (Attempt::Refresh, RETRY.max(round)),
             Outcome::NoAnswer | Outcome::Unreachable => (Attempt::Retry, RETRY),
         };
-        self.queue(next, namespace).due.insert((now + pause, reference.clone()));
+        self.queue(next, namespace)
+            .due
+            .insert((now + pause, reference.clone()));
         true
     }
 
@@ -143,12 +156,17 @@ impl Schedule {
         if self.next_deadline()? > now {
             return None;
         }
-        self.deadlines.pop_front().map(|(_, (_, reference))| reference)
+        self.deadlines
+            .pop_front()
+            .map(|(_, (_, reference))| reference)
     }
 
     /// When the next read can start, or the next deadline ends.
     pub(super) fn next_event(&self) -> Option<Instant> {
-        self.available().map(|(at, ..)| at).chain(self.next_deadline()).min()
+        self.available()
+            .map(|(at, ..)| at)
+            .chain(self.next_deadline())
+            .min()
     }
 
     fn next_deadline(&self) -> Option<Instant> {
@@ -161,14 +179,25 @@ impl Schedule {
         let has_slot = |queues: &BTreeMap<_, Queue>| {
             queues.values().map(|queue| queue.running).sum::<usize>() < MAX_RUNNING
         };
-        self.queues.iter().filter(move |(_, queues)| has_slot(queues)).flat_map(|(attempt, queues)| {
-            let free = queues.iter().filter(|(_, queue)| queue.running < MAX_RUNNING_PER_NAMESPACE);
-            free.filter_map(|(namespace, queue)| Some((queue.due.first()?.0, *attempt, namespace, queue)))
-        })
+        self.queues
+            .iter()
+            .filter(move |(_, queues)| has_slot(queues))
+            .flat_map(|(attempt, queues)| {
+                let free = queues
+                    .iter()
+                    .filter(|(_, queue)| queue.running < MAX_RUNNING_PER_NAMESPACE);
+                free.filter_map(|(namespace, queue)| {
+                    Some((queue.due.first()?.0, *attempt, namespace, queue))
+                })
+            })
     }
 
     fn queue(&mut self, attempt: Attempt, namespace: &Arc<str>) -> &mut Queue {
-        self.queues.entry(attempt).or_default().entry(namespace.clone()).or_default()
+        self.queues
+            .entry(attempt)
+            .or_default()
+            .entry(namespace.clone())
+            .or_default()
     }
 }
 
@@ -178,7 +207,11 @@ fn rounds(wanted: &References) -> BTreeMap<Arc<str>, Duration> {
     for (namespace, _) in wanted {
         *counts.entry(namespace).or_default() += 1;
     }
-    let round =
-        |own: u32| INTERVAL_PER_OBJECT.saturating_mul(counts.values().map(|other| own.min(*other)).sum());
-    counts.iter().map(|(namespace, own)| (Arc::clone(namespace), round(*own))).collect()
+    let round = |own: u32| {
+        INTERVAL_PER_OBJECT.saturating_mul(counts.values().map(|other| own.min(*other)).sum())
+    };
+    counts
+        .iter()
+        .map(|(namespace, own)| (Arc::clone(namespace), round(*own)))
+        .collect()
 }

@@ -20,7 +20,10 @@ fn client(exists: Arc<AtomicBool>) -> Client {
                 _ if exists => 200,
                 _ => 404,
             };
-            Ok(http::Response::builder().status(status).body(Body::from(b"{}".to_vec())).unwrap())
+            Ok(http::Response::builder()
+                .status(status)
+                .body(Body::from(b"{}".to_vec()))
+                .unwrap())
         }
     });
     Client::new(server, "demo")
@@ -36,9 +39,20 @@ struct Reader {
 impl Reader {
     fn start() -> Self {
         let (wanted, exists) = (watch::Sender::default(), Arc::<AtomicBool>::default());
-        let ((sender, contents), (trigger, watcher)) = (watch::channel(Arc::default()), drain::channel());
-        tokio::spawn(run(client(exists.clone()), wanted.subscribe(), sender, watcher));
-        Self { wanted, contents, exists, _drain: trigger }
+        let ((sender, contents), (trigger, watcher)) =
+            (watch::channel(Arc::default()), drain::channel());
+        tokio::spawn(run(
+            client(exists.clone()),
+            wanted.subscribe(),
+            sender,
+            watcher,
+        ));
+        Self {
+            wanted,
+            contents,
+            exists,
+            _drain: trigger,
+        }
     }
 
     fn want(&self, keys: impl IntoIterator<Item = String>) {
@@ -51,18 +65,21 @@ impl Reader {
     /// Whether the text of the content has `expected` within `seconds`.
     async fn has(&mut self, key: &str, expected: &str, seconds: u64) -> bool {
         let key = ObjectKey::from(key.to_owned());
-        let found =
-            self.contents.wait_for(|all| format!("{:?}", all.parameters.get(&key)).contains(expected));
-        tokio::time::timeout(Duration::from_secs(seconds), found).await.is_ok()
+        let found = self
+            .contents
+            .wait_for(|all| format!("{:?}", all.parameters.get(&key)).contains(expected));
+        tokio::time::timeout(Duration::from_secs(seconds), found)
+            .await
+            .is_ok()
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn slow_and_failing_references_delay_no_others_and_become_invalid() {
     let mut reader = Reader::start();
-    reader.want(
-        (0..300).flat_map(|index| ["slow", "failing", "missing"].map(|name| format!("team/{name}-{index}"))),
-    );
+    reader.want((0..300).flat_map(|index| {
+        ["slow", "failing", "missing"].map(|name| format!("team/{name}-{index}"))
+    }));
     reader.want(["web/own".to_owned()]);
     assert!(reader.has("web/own", "does not exist", 1).await);
     reader.exists.store(true, Ordering::Relaxed);
@@ -72,7 +89,10 @@ async fn slow_and_failing_references_delay_no_others_and_become_invalid() {
 
     assert!(!reader.has("team/slow-0", "Some", 10).await);
     for key in ["team/slow-0", "team/slow-299", "team/failing-0"] {
-        assert!(reader.has(key, "no answer", DEADLINE.as_secs()).await, "{key}");
+        assert!(
+            reader.has(key, "no answer", DEADLINE.as_secs()).await,
+            "{key}"
+        );
     }
     assert!(reader.has("web/own", "Ok", 0).await);
     reader.exists.store(false, Ordering::Relaxed);
@@ -91,10 +111,22 @@ async fn reference_stays_unread_while_the_api_server_is_unreachable() {
 #[tokio::test]
 async fn invalid_name_is_an_error_without_a_request() {
     let client = client(Arc::default());
-    for name in ["my-cert ", "../../shop/secrets/private", "a?watch=true", "..", ""] {
-        let key = ObjectKey { namespace: "demo".into(), name: name.into() };
+    for name in [
+        "my-cert ",
+        "../../shop/secrets/private",
+        "a?watch=true",
+        "..",
+        "",
+    ] {
+        let key = ObjectKey {
+            namespace: "demo".into(),
+            name: name.into(),
+        };
         let result = read(&client, &Reference::Certificate(key)).await;
-        assert!(matches!(&result, Ok(Err(error)) if error.contains("invalid name")), "{name:?}: {result:?}");
+        assert!(
+            matches!(&result, Ok(Err(error)) if error.contains("invalid name")),
+            "{name:?}: {result:?}"
+        );
     }
 }
 
@@ -127,9 +159,17 @@ fn revocation_list_follows_the_ca_certificates_or_makes_them_invalid() {
         ("ca.crl", "not PEM".to_owned(), None),
         ("ca.crl", CA.replace("CERTIFICATE", "X509 CRL"), None),
     ] {
-        let data = [("ca.crt", String::new()), ("cacert", CA.to_owned()), (key, list)];
+        let data = [
+            ("ca.crt", String::new()),
+            ("cacert", CA.to_owned()),
+            (key, list),
+        ];
         let data = data.map(|(key, text)| (key.to_owned(), text)).into();
-        assert_eq!(authorities_with_revocations(&data).ok(), expected, "{data:?}");
+        assert_eq!(
+            authorities_with_revocations(&data).ok(),
+            expected,
+            "{data:?}"
+        );
     }
 }
 

@@ -37,13 +37,20 @@ impl Progress {
             OffReason::NotServed => WatchState::NotServed,
             OffReason::NotNeeded => WatchState::NotNeeded,
         };
-        Self { state, ..Self::default() }
+        Self {
+            state,
+            ..Self::default()
+        }
     }
 }
 
 impl Default for Board {
     fn default() -> Self {
-        Self(kinds().map(|kind| (kind.resource(), Progress::default())).collect())
+        Self(
+            kinds()
+                .map(|kind| (kind.resource(), Progress::default()))
+                .collect(),
+        )
     }
 }
 
@@ -58,7 +65,9 @@ impl Board {
 
     /// The kinds that exports depend on.
     fn local(&self) -> impl Iterator<Item = &Progress> {
-        kinds().filter(|kind| kind.is_local()).filter_map(|kind| self.0.get(kind.resource()))
+        kinds()
+            .filter(|kind| kind.is_local())
+            .filter_map(|kind| self.0.get(kind.resource()))
     }
 
     /// Whether a local kind has an error.
@@ -68,43 +77,62 @@ impl Board {
 
     /// Whether every local kind was listed or is not served.
     pub(super) fn is_listed(&self) -> bool {
-        self.local().all(|progress| progress.synced || progress.state == WatchState::NotServed)
+        self.local()
+            .all(|progress| progress.synced || progress.state == WatchState::NotServed)
     }
 
     /// Whether there is nothing to wait for: every local kind was listed, is not served, or may not be read.
     pub(super) fn is_settled(&self) -> bool {
-        self.local().all(|progress| progress.synced || is_out_of_reach(progress))
+        self.local()
+            .all(|progress| progress.synced || is_out_of_reach(progress))
     }
 
     /// Whether the pods are listed, or out of reach, and all security policies may be read. Without the pods, exports would change their
     /// mTLS mode. Without the policies, workloads would be open.
     pub(super) fn knows_pods_and_policies(&self) -> bool {
-        self.0.get(&Pods::RESOURCE).is_some_and(|pods| pods.synced || is_out_of_reach(pods))
-            && !self.0.keys().any(|kind| is_security_policy(kind) && self.is_denied(kind))
+        self.0
+            .get(&Pods::RESOURCE)
+            .is_some_and(|pods| pods.synced || is_out_of_reach(pods))
+            && !self
+                .0
+                .keys()
+                .any(|kind| is_security_policy(kind) && self.is_denied(kind))
     }
 
     /// Whether the absence of an object means that it does not exist.
     pub(super) fn is_complete(&self) -> bool {
-        let essential = |kind: &Resource| *kind == Service::RESOURCE || *kind == EndpointSlice::RESOURCE;
+        let essential =
+            |kind: &Resource| *kind == Service::RESOURCE || *kind == EndpointSlice::RESOURCE;
         let optional = [Nodes::RESOURCE, Pods::RESOURCE];
         let mut needed = self.iter().filter(|(kind, _)| !optional.contains(kind));
-        needed.all(|(kind, progress)| progress.synced || (is_out_of_reach(progress) && !essential(kind)))
+        needed.all(|(kind, progress)| {
+            progress.synced || (is_out_of_reach(progress) && !essential(kind))
+        })
     }
 
     /// Whether everything that sidecars need was listed.
     pub(super) fn is_mesh_listed(&self) -> bool {
-        let needed = [&Service::RESOURCE, &EndpointSlice::RESOURCE, &Pods::RESOURCE];
+        let needed = [
+            &Service::RESOURCE,
+            &EndpointSlice::RESOURCE,
+            &Pods::RESOURCE,
+        ];
         // With the labels of a saved namespace, its pods could seem to have left ambient mode.
         let has_labels = self
             .0
             .get(&Namespace::RESOURCE)
             .is_none_or(|progress| progress.synced || is_out_of_reach(progress));
-        has_labels && needed.iter().all(|kind| self.0.get(*kind).is_some_and(|progress| progress.synced))
+        has_labels
+            && needed
+                .iter()
+                .all(|kind| self.0.get(*kind).is_some_and(|progress| progress.synced))
     }
 
     /// Whether the agent has never been allowed to read the kind.
     pub(super) fn is_denied(&self, kind: &Resource) -> bool {
-        self.0.get(kind).is_some_and(|progress| progress.state == WatchState::Denied && !progress.synced)
+        self.0
+            .get(kind)
+            .is_some_and(|progress| progress.state == WatchState::Denied && !progress.synced)
     }
 }
 

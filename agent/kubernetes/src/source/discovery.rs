@@ -66,7 +66,14 @@ impl Discovery {
         out: mpsc::Sender<Message>,
         rediscover: Arc<Notify>,
     ) -> Self {
-        Self { client, routes, out, rediscover, schema: Schema::default(), last: None }
+        Self {
+            client,
+            routes,
+            out,
+            rediscover,
+            schema: Schema::default(),
+            last: None,
+        }
     }
 
     /// Runs until the publisher has ended.
@@ -76,7 +83,11 @@ impl Discovery {
             let (message, delay) = match self.discover().await {
                 Ok(capabilities) => {
                     backoff.reset();
-                    let period = if self.lacks_required() { PERIOD_MISSING } else { PERIOD };
+                    let period = if self.lacks_required() {
+                        PERIOD_MISSING
+                    } else {
+                        PERIOD
+                    };
                     (Message::Capabilities(capabilities), period)
                 }
                 Err(error) => {
@@ -97,15 +108,24 @@ impl Discovery {
     /// Whether a required CRD is missing, or the schema of ServiceImport, which the API server publishes some seconds
     /// after it serves the kind.
     fn lacks_required(&self) -> bool {
-        let Some(served) = &self.last else { return true };
+        let Some(served) = &self.last else {
+            return true;
+        };
         custom_kinds().any(|kind| kind.without_crd.is_some() && !served.contains_key(kind))
             || (served.contains_key(&ServiceImports::RESOURCE) && !self.schema.is_known())
     }
 
     async fn discover(&mut self) -> Result<Capabilities, ApiServerError> {
         let mut served = discover(&self.client).await?;
-        let expected = |kind: &&Resource| self.last.as_ref().is_none_or(|last| last.contains_key(kind));
-        if custom_kinds().filter(expected).any(|kind| !served.contains_key(kind)) {
+        let expected = |kind: &&Resource| {
+            self.last
+                .as_ref()
+                .is_none_or(|last| last.contains_key(kind))
+        };
+        if custom_kinds()
+            .filter(expected)
+            .any(|kind| !served.contains_key(kind))
+        {
             self.start_watches(&served);
             tokio::time::sleep(CONFIRM).await;
             let mut confirmed = discover(&self.client).await?;
@@ -142,7 +162,8 @@ impl Discovery {
 
     fn start_watches(&self, served: &Served) {
         for (kind, version) in served {
-            self.routes.set(kind, WatchPath::At(kind.path(version).into()));
+            self.routes
+                .set(kind, WatchPath::At(kind.path(version).into()));
         }
     }
 }

@@ -33,19 +33,31 @@ pub(super) struct Touched {
 
 impl Touched {
     pub(super) fn local(local: bool) -> Self {
-        Self { local, ..Self::default() }
+        Self {
+            local,
+            ..Self::default()
+        }
     }
 
     pub(super) fn observed(observed: bool) -> Self {
-        Self { observed, ..Self::default() }
+        Self {
+            observed,
+            ..Self::default()
+        }
     }
 
     pub(super) fn gateways(gateways: bool) -> Self {
-        Self { gateways, ..Self::default() }
+        Self {
+            gateways,
+            ..Self::default()
+        }
     }
 
     pub(super) fn problems(problems: bool) -> Self {
-        Self { problems, ..Self::default() }
+        Self {
+            problems,
+            ..Self::default()
+        }
     }
 
     pub(super) fn and(self, other: Self) -> Self {
@@ -98,7 +110,8 @@ impl Index {
                     gone.remove(&item.key);
                     touched = touched.and(self.set(kind, item));
                 }
-                gone.iter().fold(touched, |touched, key| touched.and(self.remove(kind, key)))
+                gone.iter()
+                    .fold(touched, |touched, key| touched.and(self.remove(kind, key)))
             }
         }
     }
@@ -117,7 +130,16 @@ impl Index {
     }
 
     /// An object that cannot be decoded keeps its last valid version. Without one, a security policy fails closed.
-    fn set(&mut self, kind: KindRef, Item { key, decoded, fallback, route }: Item) -> Touched {
+    fn set(
+        &mut self,
+        kind: KindRef,
+        Item {
+            key,
+            decoded,
+            fallback,
+            route,
+        }: Item,
+    ) -> Touched {
         self.mesh.set_route(kind.resource(), &key, route);
         match decoded {
             Ok(insert) => {
@@ -131,11 +153,20 @@ impl Index {
                 }
                 Verdict::Invalid | Verdict::Unsupported => {
                     let has_valid_version = || {
-                        !self.problems.fails_closed(kind.resource(), &key) && kind.keys(self).contains(&key)
+                        !self.problems.fails_closed(kind.resource(), &key)
+                            && kind.keys(self).contains(&key)
                     };
-                    let fallback = if fallback.is_some() && has_valid_version() { None } else { fallback };
-                    let invalid = Invalid { cause: finding.to_string(), fails_closed: fallback.is_some() };
-                    let problems = Touched::problems(self.problems.set(kind.resource(), &key, invalid));
+                    let fallback = if fallback.is_some() && has_valid_version() {
+                        None
+                    } else {
+                        fallback
+                    };
+                    let invalid = Invalid {
+                        cause: finding.to_string(),
+                        fails_closed: fallback.is_some(),
+                    };
+                    let problems =
+                        Touched::problems(self.problems.set(kind.resource(), &key, invalid));
                     fallback.map_or(problems, |insert| insert(self).and(problems))
                 }
                 Verdict::Unused => self.remove_decoded(kind, &key),

@@ -80,7 +80,9 @@ pub(super) fn kinds() -> impl Iterator<Item = KindRef> {
         &Nodes,
         &Pods,
     ];
-    special.into_iter().chain(TABLE_KINDS.iter().map(|kind| -> KindRef { kind }))
+    special
+        .into_iter()
+        .chain(TABLE_KINDS.iter().map(|kind| -> KindRef { kind }))
 }
 
 #[cfg(test)]

@@ -81,9 +81,16 @@ impl Item {
         let route = RouteObject::read(kind.resource(), &document, decoded.as_ref().err());
         let fallback = decoded.as_ref().err().and_then(|_| {
             let replacement =
-                fail_closed(kind.resource(), &serde_json::from_str::<Value>(json).ok()?)?.to_string();
-            kind.decode(&Document::from_json(key.clone(), &replacement)).ok()
+                fail_closed(kind.resource(), &serde_json::from_str::<Value>(json).ok()?)?
+                    .to_string();
+            kind.decode(&Document::from_json(key.clone(), &replacement))
+                .ok()
         });
-        Self { key, decoded, fallback, route: route.map(Box::new) }
+        Self {
+            key,
+            decoded,
+            fallback,
+            route: route.map(Box::new),
+        }
     }
 }

@@ -50,10 +50,18 @@ impl Metrics {
         let help = "Time from the receipt of an event to its publication in this process";
         registry.register("publish_seconds", help, latency.clone());
         Self {
-            states: register(registry, "watch_state", "1 for the current state of each watch"),
+            states: register(
+                registry,
+                "watch_state",
+                "1 for the current state of each watch",
+            ),
             objects: register(registry, "objects", "Known objects, by kind"),
             events: register(registry, "events", "Events of watches, by kind"),
-            relists: register(registry, "relists", "Repeated lists after an expired version (410), by kind"),
+            relists: register(
+                registry,
+                "relists",
+                "Repeated lists after an expired version (410), by kind",
+            ),
             errors: register(registry, "errors", "Failed requests, by kind and reason"),
             latency,
         }
@@ -61,22 +69,33 @@ impl Metrics {
 
     pub(super) fn state(&self, kind: &Resource, now: WatchState) {
         for state in WatchState::ALL {
-            let labels = ByState { kind: kind.label(), state: state.as_str() };
-            self.states.get_or_create(&labels).set(i64::from(state == now));
+            let labels = ByState {
+                kind: kind.label(),
+                state: state.as_str(),
+            };
+            self.states
+                .get_or_create(&labels)
+                .set(i64::from(state == now));
         }
     }
 
     pub(super) fn objects(&self, kind: &Resource, count: usize) {
         let labels = ByKind { kind: kind.label() };
-        self.objects.get_or_create(&labels).set(i64::try_from(count).unwrap_or(i64::MAX));
+        self.objects
+            .get_or_create(&labels)
+            .set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
     pub(super) fn event(&self, kind: &Resource) {
-        self.events.get_or_create(&ByKind { kind: kind.label() }).inc();
+        self.events
+            .get_or_create(&ByKind { kind: kind.label() })
+            .inc();
     }
 
     pub(super) fn relist(&self, kind: &Resource) {
-        self.relists.get_or_create(&ByKind { kind: kind.label() }).inc();
+        self.relists
+            .get_or_create(&ByKind { kind: kind.label() })
+            .inc();
     }
 
     pub(super) fn error(&self, kind: &Resource, error: &ApiServerError) {
@@ -91,7 +110,12 @@ impl Metrics {
             ApiServerError::UnexpectedStatus { .. } => "answer",
             ApiServerError::InvalidResponse { .. } => "nonsense",
         };
-        self.errors.get_or_create(&ByReason { kind: kind.label(), reason }).inc();
+        self.errors
+            .get_or_create(&ByReason {
+                kind: kind.label(),
+                reason,
+            })
+            .inc();
     }
 
     pub(super) fn published(&self, after: Duration) {

@@ -15,10 +15,12 @@ pub(super) fn of_watches(
     discovery: Option<&ApiServerError>,
     stale: Option<String>,
 ) -> Vec<Problem> {
-    let stale =
-        stale.map(|message| Problem::of_object(Severity::Warning, Reason::Stale, "snapshot", message));
+    let stale = stale
+        .map(|message| Problem::of_object(Severity::Warning, Reason::Stale, "snapshot", message));
     let discovery = discovery.map(|error| failed("the discovery of CRDs", error));
-    let watches = board.iter().filter_map(|(kind, progress)| of_watch(kind, progress));
+    let watches = board
+        .iter()
+        .filter_map(|(kind, progress)| of_watch(kind, progress));
     stale.into_iter().chain(discovery).chain(watches).collect()
 }
 
@@ -44,7 +46,11 @@ fn of_watch(kind: &Resource, progress: &Progress) -> Option<Problem> {
 
 fn failed(object: &str, error: &ApiServerError) -> Problem {
     // An overloaded API server recovers by itself.
-    let severity = if *error == ApiServerError::Busy { Severity::Warning } else { Severity::Error };
+    let severity = if *error == ApiServerError::Busy {
+        Severity::Warning
+    } else {
+        Severity::Error
+    };
     Problem::of_object(
         severity,
         Reason::Unreachable,

@@ -68,7 +68,11 @@ impl Publisher {
         metrics: Metrics,
     ) -> Self {
         Self {
-            index: Index::new(gateway_service, sidecars, snapshot.as_ref().map(|snapshot| &snapshot.objects)),
+            index: Index::new(
+                gateway_service,
+                sidecars,
+                snapshot.as_ref().map(|snapshot| &snapshot.objects),
+            ),
             snapshot,
             board: Board::default(),
             served: None,
@@ -126,7 +130,12 @@ impl Publisher {
 
     fn apply(&mut self, message: Message) -> Touched {
         match message {
-            Message::Changed { kind, change, version, received_at } => {
+            Message::Changed {
+                kind,
+                change,
+                version,
+                received_at,
+            } => {
                 self.metrics.event(kind.resource());
                 let progress = self.board.get_mut(kind.resource());
                 progress.synced = true;
@@ -180,17 +189,27 @@ impl Publisher {
     fn apply_failure(&mut self, kind: &'static Resource, error: ApiServerError) -> Touched {
         self.metrics.error(kind, &error);
         // If connections are refused, there is no API server to wait for.
-        let use_snapshot = error.is_refused() && self.loaded == Loaded::No && self.snapshot.is_some();
+        let use_snapshot =
+            error.is_refused() && self.loaded == Loaded::No && self.snapshot.is_some();
         if use_snapshot {
             self.loaded = Loaded::FromSnapshot;
         }
         let denied = matches!(error, ApiServerError::Forbidden { .. });
-        let state = if denied { WatchState::Denied } else { WatchState::Failing };
+        let state = if denied {
+            WatchState::Denied
+        } else {
+            WatchState::Failing
+        };
         let is_new = self.board.get_mut(kind).state != state;
         self.set_state(kind, state).error = Some(error);
         // The published namespaces depend on the permission to read them.
         let namespaces = is_new && *kind == Namespace::RESOURCE;
-        Touched { problems: true, local: use_snapshot || namespaces, observed: namespaces, gateways: false }
+        Touched {
+            problems: true,
+            local: use_snapshot || namespaces,
+            observed: namespaces,
+            gateways: false,
+        }
     }
 
     fn set_state(&mut self, kind: &'static Resource, state: WatchState) -> &mut Progress {
@@ -202,7 +221,12 @@ impl Publisher {
         progress
     }
 
-    fn publish(&mut self, touched: Touched, routes: &Routes, live: &watch::Sender<Option<Arc<SourceState>>>) {
+    fn publish(
+        &mut self,
+        touched: Touched,
+        routes: &Routes,
+        live: &watch::Sender<Option<Arc<SourceState>>>,
+    ) {
         for kind in kinds() {
             let objects = kind.count(&self.index);
             self.board.get_mut(kind.resource()).objects = objects;
@@ -211,10 +235,14 @@ impl Publisher {
         self.status.set(&self.board);
         // Gateways first: a reader that sees a complete state must not miss them.
         if touched.gateways {
-            self.feeds.gateways.send_replace(Arc::new(self.index.gateways.current()));
+            self.feeds
+                .gateways
+                .send_replace(Arc::new(self.index.gateways.current()));
         }
         let has_mesh = self.index.mesh.is_enabled() && self.board.is_mesh_listed();
-        let mesh = has_mesh.then(|| self.index.mesh.update(&self.index.local)).flatten();
+        let mesh = has_mesh
+            .then(|| self.index.mesh.update(&self.index.local))
+            .flatten();
         if touched.gateways || mesh.is_some() {
             let nodes = &Nodes::RESOURCE;
             let needed = self.index.gateways.needs_nodes() || self.index.mesh.is_enabled();
@@ -237,8 +265,8 @@ impl Publisher {
         if self.loaded == Loaded::Live && self.board.is_listed() {
             self.snapshot = None;
         }
-        let problems_changed =
-            (touched.problems || touched.gateways || now_live || touched.local) && self.update_problems();
+        let problems_changed = (touched.problems || touched.gateways || now_live || touched.local)
+            && self.update_problems();
         if touched.local || now_live || problems_changed {
             let state = Arc::new(self.state());
             if self.loaded == Loaded::Live && (touched.local || now_live) {
@@ -246,10 +274,15 @@ impl Publisher {
             }
             self.feeds.state.send_replace(state);
         }
-        let (capabilities, complete) =
-            (self.capabilities(), self.served.is_some() && self.board.is_complete());
+        let (capabilities, complete) = (
+            self.capabilities(),
+            self.served.is_some() && self.board.is_complete(),
+        );
         let observed = &mut self.index.observed;
-        if touched.observed || observed.capabilities != capabilities || observed.complete != complete {
+        if touched.observed
+            || observed.capabilities != capabilities
+            || observed.complete != complete
+        {
             observed.capabilities = capabilities;
             observed.complete = complete;
             let mut observed = observed.clone();
@@ -262,16 +295,28 @@ impl Publisher {
 
     fn state(&self) -> SourceState {
         let loaded = self.loaded != Loaded::No;
-        let mut objects = if loaded { self.index.local.objects().clone() } else { LocalObjects::default() };
+        let mut objects = if loaded {
+            self.index.local.objects().clone()
+        } else {
+            LocalObjects::default()
+        };
         if loaded && self.board.is_denied(&Namespace::RESOURCE) && objects.namespaces.is_empty() {
             objects.namespaces = self.used_namespaces();
         }
-        SourceState { objects, problems: self.problems.clone(), loaded }
+        SourceState {
+            objects,
+            problems: self.problems.clone(),
+            loaded,
+        }
     }
 
     /// Returns whether the problems changed, and logs new ones.
     fn update_problems(&mut self) -> bool {
-        let used_snapshot = if self.loaded == Loaded::No { None } else { self.snapshot.as_ref() };
+        let used_snapshot = if self.loaded == Loaded::No {
+            None
+        } else {
+            self.snapshot.as_ref()
+        };
         let stale = used_snapshot.map(|snapshot| {
             format!(
                 "not all kinds could be listed since the start; for the others a snapshot is used that was {} s old \
@@ -299,8 +344,16 @@ impl Publisher {
         let readable = |kind| !self.board.is_denied(kind);
         let served = self.served.clone().unwrap_or_default();
         Capabilities {
-            exports: if readable(&ServiceExport::RESOURCE) { served.exports } else { None },
-            imports: if readable(&ServiceImports::RESOURCE) { served.imports } else { None },
+            exports: if readable(&ServiceExport::RESOURCE) {
+                served.exports
+            } else {
+                None
+            },
+            imports: if readable(&ServiceImports::RESOURCE) {
+                served.imports
+            } else {
+                None
+            },
             properties: served.properties && readable(&ClusterProperties::RESOURCE),
             ..served
         }
@@ -309,6 +362,11 @@ impl Publisher {
     /// The namespaces to publish if the agent may not read them: those that have objects.
     fn used_namespaces(&self) -> BTreeSet<Namespace> {
         let imports = self.index.observed.imports.keys().map(|id| &id.namespace);
-        self.index.local.used_namespaces().chain(imports).cloned().collect()
+        self.index
+            .local
+            .used_namespaces()
+            .chain(imports)
+            .cloned()
+            .collect()
     }
 }

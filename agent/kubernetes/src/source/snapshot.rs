@@ -66,7 +66,9 @@ pub(super) fn read(path: &Path) -> Result<Option<Snapshot>, SnapshotError> {
         Err(error) => return Err(error.into()),
     };
     let mut parts = bytes.splitn(2, |byte| *byte == b'\n');
-    let (Some(head), Some(body)) = (parts.next(), parts.next()) else { return Err(SnapshotError::Damaged) };
+    let (Some(head), Some(body)) = (parts.next(), parts.next()) else {
+        return Err(SnapshotError::Damaged);
+    };
     let head: Head = serde_json::from_slice(head).map_err(|_| SnapshotError::Damaged)?;
     if head.what != WHAT {
         return Err(SnapshotError::Damaged);
@@ -79,7 +81,10 @@ pub(super) fn read(path: &Path) -> Result<Option<Snapshot>, SnapshotError> {
     }
     let objects = serde_json::from_slice(body).map_err(SnapshotError::Contents)?;
     let written = UNIX_EPOCH + Duration::from_millis(head.written_unix_millis);
-    Ok(Some(Snapshot { objects, age_at_start: written.elapsed().unwrap_or_default() }))
+    Ok(Some(Snapshot {
+        objects,
+        age_at_start: written.elapsed().unwrap_or_default(),
+    }))
 }
 
 /// Writes a snapshot atomically.
@@ -88,7 +93,9 @@ pub(super) fn read(path: &Path) -> Result<Option<Snapshot>, SnapshotError> {
 /// When the file cannot be written.
 pub(super) fn write(path: &Path, objects: &LocalObjects) -> Result<(), FileError> {
     let body = serde_json::to_vec(objects).unwrap_or_default();
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     let head = Head {
         what: WHAT.to_owned(),
         version: VERSION,
@@ -115,7 +122,9 @@ pub(super) async fn keep(
         };
         let state = live.borrow_and_update().clone();
         if let Some(state) = state
-            && written.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &state))
+            && written
+                .as_ref()
+                .is_none_or(|last| !Arc::ptr_eq(last, &state))
         {
             written = Some(Arc::clone(&state));
             let path = path.clone();
@@ -139,7 +148,10 @@ pub(super) async fn keep(
 }
 
 fn digest(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    Sha256::digest(bytes)
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 #[cfg(test)]

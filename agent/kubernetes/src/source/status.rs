@@ -98,6 +98,9 @@ impl SourceStatus {
     }
 
     pub(super) fn set(&self, board: &Board) {
-        self.board.lock().unwrap_or_else(PoisonError::into_inner).clone_from(board);
+        self.board
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone_from(board);
     }
 }

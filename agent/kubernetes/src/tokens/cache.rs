@@ -68,14 +68,23 @@ impl ReviewCache {
     pub(super) fn find(&mut self, key: &Key) -> CachedReview {
         let now = Instant::now();
         match self.finished.get_mut(key) {
-            Some(FinishedReview { result: Ok(account), refresh_at, expires, .. })
-                if (*refresh_at..*expires).contains(&now) =>
-            {
+            Some(FinishedReview {
+                result: Ok(account),
+                refresh_at,
+                expires,
+                ..
+            }) if (*refresh_at..*expires).contains(&now) => {
                 *refresh_at = *expires;
                 return CachedReview::Due(account.clone());
             }
-            Some(review) if now < review.expires => return CachedReview::Finished(review.result.clone()),
-            Some(FinishedReview { result: Ok(account), token_expires, .. }) if now < *token_expires => {
+            Some(review) if now < review.expires => {
+                return CachedReview::Finished(review.result.clone());
+            }
+            Some(FinishedReview {
+                result: Ok(account),
+                token_expires,
+                ..
+            }) if now < *token_expires => {
                 return CachedReview::Stale(account.clone());
             }
             _ => self.remove(key),
@@ -99,39 +108,74 @@ impl ReviewCache {
     pub(super) fn remove_abandoned(&mut self, key: &Key, review: &PendingReview) {
         // The cache and the leaving caller have one handle each. A finished review has no count.
         let is_last = review.strong_count().is_some_and(|count| count <= 2);
-        let is_cached = self.pending.get(key).is_some_and(|cached| cached.ptr_eq(review));
+        let is_cached = self
+            .pending
+            .get(key)
+            .is_some_and(|cached| cached.ptr_eq(review));
         if is_last && is_cached {
             self.pending.remove(key);
         }
     }
 
     /// Stores a result. All waiting callers call this; only the first call has an effect.
-    pub(super) fn finish(&mut self, key: Key, ReviewOutcome { result, cache_for, remaining }: ReviewOutcome) {
+    pub(super) fn finish(
+        &mut self,
+        key: Key,
+        ReviewOutcome {
+            result,
+            cache_for,
+            remaining,
+        }: ReviewOutcome,
+    ) {
         if self.pending.remove(&key).is_none() {
             return;
         }
-        let Some(cache_for) = cache_for.filter(|duration| !duration.is_zero()) else { return };
+        let Some(cache_for) = cache_for.filter(|duration| !duration.is_zero()) else {
+            return;
+        };
         let now = Instant::now();
         self.remove(&key);
         if self.finished.len() >= MAX_ENTRIES {
-            let Some(victim) = self.select_victim(result.is_ok(), now) else { return };
+            let Some(victim) = self.select_victim(result.is_ok(), now) else {
+                return;
+            };
             self.remove(&victim);
         }
-        let entry = self.owners.insert(result.as_ref().ok().map(|account| account.namespace.clone()), key);
+        let entry = self.owners.insert(
+            result
+                .as_ref()
+                .ok()
+                .map(|account| account.namespace.clone()),
+            key,
+        );
         let refresh_at = now + cache_for.checked_sub(REFRESH_AHEAD).unwrap_or(cache_for);
         let token_expires = now + remaining.min(MAX_STALE);
         self.finished.insert(
             key,
-            FinishedReview { result, refresh_at, expires: now + cache_for, token_expires, entry },
+            FinishedReview {
+                result,
+                refresh_at,
+                expires: now + cache_for,
+                token_expires,
+                entry,
+            },
         );
     }
 
     /// An expired review, an invalid token, or for a valid token the oldest one of the namespace with the most.
     fn select_victim(&self, is_for_valid: bool, now: Instant) -> Option<Key> {
         let oldest_of = |owner| self.owners.owned_by(owner).next().map(|(_, key)| *key);
-        let has_expired =
-            |key: &Key| self.finished.get(key).is_some_and(|old| now >= old.expires.max(old.token_expires));
-        let expired = self.owners.iter().next().map(|(_, key)| *key).filter(has_expired);
+        let has_expired = |key: &Key| {
+            self.finished
+                .get(key)
+                .is_some_and(|old| now >= old.expires.max(old.token_expires))
+        };
+        let expired = self
+            .owners
+            .iter()
+            .next()
+            .map(|(_, key)| *key)
+            .filter(has_expired);
         match expired.or_else(|| oldest_of(&None)) {
             None if is_for_valid => oldest_of(self.owners.largest_owner()?),
             found => found,
@@ -146,7 +190,11 @@ impl ReviewCache {
 
     /// Keeps a stale result for a short time, so that not every request waits for an API server that is down.
     pub(super) fn extend(&mut self, key: &Key) {
-        if let Some(review) = self.finished.get_mut(key).filter(|review| review.result.is_ok()) {
+        if let Some(review) = self
+            .finished
+            .get_mut(key)
+            .filter(|review| review.result.is_ok())
+        {
             review.expires = review.token_expires.min(Instant::now() + REFRESH_AHEAD);
             review.refresh_at = review.expires;
         }

@@ -15,16 +15,32 @@ fn reviewer() -> (FakeApiServer, TokenReviewer) {
 fn service_account_is_parsed_from_username() {
     let account = ServiceAccount::from_username("system:serviceaccount:mesh:gateway").unwrap();
     assert_eq!(account.to_string(), "mesh/gateway");
-    let others =
-        ["jane", "system:serviceaccount:mesh", "system:serviceaccount::x", "system:serviceaccount:a:b:c", ""];
-    assert!(others.iter().all(|user| ServiceAccount::from_username(user).is_none()));
+    let others = [
+        "jane",
+        "system:serviceaccount:mesh",
+        "system:serviceaccount::x",
+        "system:serviceaccount:a:b:c",
+        "",
+    ];
+    assert!(
+        others
+            .iter()
+            .all(|user| ServiceAccount::from_username(user).is_none())
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn valid_token_is_reviewed_once_a_minute() {
     let (fake, reviewer) = reviewer();
     for _ in 0..5 {
-        assert_eq!(reviewer.review("opaque", AUDIENCE).await.unwrap().to_string(), "mesh/gateway");
+        assert_eq!(
+            reviewer
+                .review("opaque", AUDIENCE)
+                .await
+                .unwrap()
+                .to_string(),
+            "mesh/gateway"
+        );
     }
     assert_eq!(fake.calls().len(), 1);
     tokio::time::sleep(Duration::from_secs(61)).await;
@@ -46,16 +62,28 @@ async fn token_is_not_cached_beyond_its_expiry() {
 async fn invalid_token_is_cached_for_five_seconds() {
     let (fake, reviewer) = reviewer();
     for _ in 0..3 {
-        assert!(matches!(reviewer.review("bad", AUDIENCE).await, Err(TokenError::Refused(_))));
+        assert!(matches!(
+            reviewer.review("bad", AUDIENCE).await,
+            Err(TokenError::Refused(_))
+        ));
     }
     assert_eq!(fake.calls().len(), 1);
     tokio::time::sleep(Duration::from_secs(6)).await;
     assert!(reviewer.review("bad", AUDIENCE).await.is_err());
     assert_eq!(fake.calls().len(), 2);
-    assert!(matches!(reviewer.review("opaque", "another").await, Err(TokenError::Audience(_))));
-    assert!(matches!(reviewer.review("user", AUDIENCE).await, Err(TokenError::NotAServiceAccount)));
+    assert!(matches!(
+        reviewer.review("opaque", "another").await,
+        Err(TokenError::Audience(_))
+    ));
+    assert!(matches!(
+        reviewer.review("user", AUDIENCE).await,
+        Err(TokenError::NotAServiceAccount)
+    ));
     for token in [String::new(), "x".repeat(20_000)] {
-        assert!(matches!(reviewer.review(&token, AUDIENCE).await, Err(TokenError::Size { .. })));
+        assert!(matches!(
+            reviewer.review(&token, AUDIENCE).await,
+            Err(TokenError::Size { .. })
+        ));
     }
 }
 
@@ -63,17 +91,29 @@ async fn invalid_token_is_cached_for_five_seconds() {
 async fn failed_review_is_not_cached() {
     let (fake, reviewer) = reviewer();
     fake.inject("tokenreviews", 1, Fault::Respond(500, "{}".into(), None));
-    assert!(matches!(reviewer.review("opaque", AUDIENCE).await, Err(TokenError::Unavailable(_))));
-    assert!(reviewer.review("opaque", AUDIENCE).await.is_ok(), "the next call asks again");
+    assert!(matches!(
+        reviewer.review("opaque", AUDIENCE).await,
+        Err(TokenError::Unavailable(_))
+    ));
+    assert!(
+        reviewer.review("opaque", AUDIENCE).await.is_ok(),
+        "the next call asks again"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_callers_share_a_review_and_may_be_cancelled() {
     let (fake, reviewer) = reviewer();
     fake.set_latency(Duration::from_secs(1));
-    let cancelled = timeout(Duration::from_millis(500), reviewer.review("opaque", AUDIENCE));
-    let (cancelled, one, other) =
-        tokio::join!(cancelled, reviewer.review("opaque", AUDIENCE), reviewer.review("opaque", AUDIENCE),);
+    let cancelled = timeout(
+        Duration::from_millis(500),
+        reviewer.review("opaque", AUDIENCE),
+    );
+    let (cancelled, one, other) = tokio::join!(
+        cancelled,
+        reviewer.review("opaque", AUDIENCE),
+        reviewer.review("opaque", AUDIENCE),
+    );
     assert!(cancelled.is_err() && one.is_ok() && other.is_ok());
     assert_eq!(fake.calls().len(), 1);
     // Cancelled callers leave no entries behind.
@@ -105,12 +145,22 @@ async fn known_token_stays_valid_during_an_outage_until_it_expires() {
     let (fake, reviewer) = reviewer();
     let token = expiry::token_that_expires_in(Duration::from_secs(600));
     reviewer.review(&token, AUDIENCE).await.unwrap();
-    fake.inject("tokenreviews", usize::MAX, Fault::Respond(500, "{}".into(), None));
+    fake.inject(
+        "tokenreviews",
+        usize::MAX,
+        Fault::Respond(500, "{}".into(), None),
+    );
     tokio::time::sleep(Duration::from_secs(300)).await;
     reviewer.review(&token, AUDIENCE).await.unwrap();
-    assert!(matches!(reviewer.review("opaque", AUDIENCE).await, Err(TokenError::Unavailable(_))));
+    assert!(matches!(
+        reviewer.review("opaque", AUDIENCE).await,
+        Err(TokenError::Unavailable(_))
+    ));
     tokio::time::sleep(Duration::from_secs(301)).await;
-    assert!(matches!(reviewer.review(&token, AUDIENCE).await, Err(TokenError::Unavailable(_))));
+    assert!(matches!(
+        reviewer.review(&token, AUDIENCE).await,
+        Err(TokenError::Unavailable(_))
+    ));
 }
 
 #[tokio::test(start_paused = true)]
@@ -120,7 +170,13 @@ async fn token_in_use_is_reviewed_in_the_background() {
     fake.set_latency(Duration::from_millis(500));
     for _ in 0..150 {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        assert!(reviewer.review("opaque", AUDIENCE).now_or_never().unwrap().is_ok());
+        assert!(
+            reviewer
+                .review("opaque", AUDIENCE)
+                .now_or_never()
+                .unwrap()
+                .is_ok()
+        );
     }
     assert_eq!(fake.calls().len(), 3);
 }
@@ -129,16 +185,30 @@ async fn token_in_use_is_reviewed_in_the_background() {
 async fn tokens_of_one_namespace_do_not_evict_those_of_another() {
     let mut cache = ReviewCache::default();
     let mut store = |token: &str, namespace: &str| {
-        let account = ServiceAccount { namespace: namespace.to_owned(), name: "web".to_owned(), pod: None };
+        let account = ServiceAccount {
+            namespace: namespace.to_owned(),
+            name: "web".to_owned(),
+            pod: None,
+        };
         // The victim of an eviction by age would be the token of `shop`.
         let seconds = if namespace == "shop" { 30 } else { 60 };
         let cache_for = Some(Duration::from_secs(seconds));
-        let outcome = ReviewOutcome { result: Ok(account), cache_for, remaining: Duration::ZERO };
-        drop(cache.insert_pending(key(token, AUDIENCE), std::future::pending().boxed().shared()));
+        let outcome = ReviewOutcome {
+            result: Ok(account),
+            cache_for,
+            remaining: Duration::ZERO,
+        };
+        drop(cache.insert_pending(
+            key(token, AUDIENCE),
+            std::future::pending().boxed().shared(),
+        ));
         cache.finish(key(token, AUDIENCE), outcome);
     };
     store("first", "shop");
     (0..cache::MAX_ENTRIES).for_each(|index| store(&index.to_string(), "team"));
     assert_eq!(cache.len(), (cache::MAX_ENTRIES, 0));
-    assert!(matches!(cache.find(&key("first", AUDIENCE)), CachedReview::Finished(Ok(_))));
+    assert!(matches!(
+        cache.find(&key("first", AUDIENCE)),
+        CachedReview::Finished(Ok(_))
+    ));
 }

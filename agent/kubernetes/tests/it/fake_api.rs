@@ -78,7 +78,10 @@ impl FakeApi {
             page: 500,
             ..Shared::default()
         };
-        let api = Self { address: listener.local_addr().ok(), ..Self::default() };
+        let api = Self {
+            address: listener.local_addr().ok(),
+            ..Self::default()
+        };
         *api.lock() = shared;
         api.put(NAMESPACES, json!({"metadata": {"name": "demo"}}));
         let respond = |State(api): State<Self>, request: Request| async move {
@@ -93,7 +96,11 @@ impl FakeApi {
     /// Writes a kubeconfig for this server.
     pub(crate) fn kubeconfig(&self, directory: &std::path::Path) -> std::path::PathBuf {
         let path = directory.join("kubeconfig");
-        std::fs::write(&path, kubeconfig(&format!("http://{}", self.address.unwrap()))).unwrap();
+        std::fs::write(
+            &path,
+            kubeconfig(&format!("http://{}", self.address.unwrap())),
+        )
+        .unwrap();
         path
     }
 
@@ -115,7 +122,12 @@ impl FakeApi {
 
     /// Creates or replaces an object of a collection. Its uid stays the same.
     pub(crate) fn put(&self, path: &str, mut object: Value) {
-        let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default().to_owned();
+        let text = |field: &str| {
+            object["metadata"][field]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned()
+        };
         let (namespace, name) = (text("namespace"), text("name"));
         object["metadata"]["uid"] = json!(format!("uid-{namespace}-{name}"));
         self.edit(|store| store.put(&object_path(path, &namespace, &name), object));
@@ -152,12 +164,22 @@ impl FakeApi {
 
     /// All requests, except those about Events.
     pub(crate) fn calls(&self) -> Vec<Call> {
-        self.lock().calls.iter().filter(|call| !call.path.contains("/events")).cloned().collect()
+        self.lock()
+            .calls
+            .iter()
+            .filter(|call| !call.path.contains("/events"))
+            .cloned()
+            .collect()
     }
 
     /// Requests whose path contains `path`.
     pub(crate) fn calls_of(&self, path: &str) -> Vec<Call> {
-        self.lock().calls.iter().filter(|call| call.path.contains(path)).cloned().collect()
+        self.lock()
+            .calls
+            .iter()
+            .filter(|call| call.path.contains(path))
+            .cloned()
+            .collect()
     }
 
     pub(crate) fn clear_calls(&self) {
@@ -166,7 +188,11 @@ impl FakeApi {
 
     /// The number of requests whose URL contains `part`.
     pub(crate) fn count(&self, part: &str) -> usize {
-        self.lock().calls.iter().filter(|call| format!("{}?{}", call.path, call.query).contains(part)).count()
+        self.lock()
+            .calls
+            .iter()
+            .filter(|call| format!("{}?{}", call.path, call.query).contains(part))
+            .count()
     }
 
     pub(crate) fn set(&self, change: impl FnOnce(&mut Shared)) {
@@ -189,7 +215,10 @@ impl FakeApi {
     pub(crate) fn export(&self, name: &str) {
         self.put(SERVICES, service(name));
         self.put(SLICES, slice(name, "10.0.0.1"));
-        self.put(EXPORTS, json!({"metadata": {"namespace": "demo", "name": name}}));
+        self.put(
+            EXPORTS,
+            json!({"metadata": {"namespace": "demo", "name": name}}),
+        );
     }
 }
 

@@ -4,8 +4,8 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::fake_api::{
-    EXPORTS, FakeApi, Fault, IMPORTS, NAMESPACES, OLD_EXPORTS, POLICIES, PROPERTIES, SERVICES, SLICES,
-    service, slice,
+    EXPORTS, FakeApi, Fault, IMPORTS, NAMESPACES, OLD_EXPORTS, POLICIES, PROPERTIES, SERVICES,
+    SLICES, service, slice,
 };
 use crate::support::Running;
 
@@ -19,16 +19,32 @@ async fn objects_are_listed_once_and_then_watched() {
     source.sees("echo", "10.0.0.1").await;
     let state = source.state();
     assert!(state.problems.is_empty(), "{:?}", state.problems);
-    assert_eq!(state.objects.services.len(), 1, "only exported Services are published");
+    assert_eq!(
+        state.objects.services.len(),
+        1,
+        "only exported Services are published"
+    );
     api.put(SLICES, slice("echo", "10.0.0.9"));
     source.sees("echo", "10.0.0.9").await;
-    api.put(EXPORTS, json!({"metadata": {"namespace": "demo", "name": "private"}}));
+    api.put(
+        EXPORTS,
+        json!({"metadata": {"namespace": "demo", "name": "private"}}),
+    );
     source.sees("private", "10.0.0.2").await;
     api.delete(EXPORTS, "demo", "echo");
     source.exports(1).await;
-    api.put(NAMESPACES, json!({"metadata": {"name": "demo", "deletionTimestamp": "2026-01-01T00:00:00Z"}}));
-    source.until(|state| state.objects.namespaces.is_empty()).await;
-    assert_eq!(api.count("sendInitialEvents"), 8, "every kind except Node is listed once");
+    api.put(
+        NAMESPACES,
+        json!({"metadata": {"name": "demo", "deletionTimestamp": "2026-01-01T00:00:00Z"}}),
+    );
+    source
+        .until(|state| state.objects.namespaces.is_empty())
+        .await;
+    assert_eq!(
+        api.count("sendInitialEvents"),
+        8,
+        "every kind except Node is listed once"
+    );
 }
 
 /// The faults hit established watches, and the lists after them.
@@ -41,28 +57,52 @@ async fn fault_withdraws_nothing_and_delays_no_change_for_long() {
         .to_owned();
     let gone = "{\"type\":\"ERROR\",\"object\":{\"kind\":\"Status\",\"code\":410}}\n".to_owned();
     let busy =
-        "{\"type\":\"ERROR\",\"object\":{\"code\":429,\"details\":{\"retryAfterSeconds\":1}}}\n".to_owned();
+        "{\"type\":\"ERROR\",\"object\":{\"code\":429,\"details\":{\"retryAfterSeconds\":1}}}\n"
+            .to_owned();
     let cases: Vec<(&str, Vec<Fault>)> = vec![
         ("error", vec![Fault::status(500, None)]),
         (
             "several errors",
-            vec![Fault::status(500, None), Fault::status(503, Some(1)), Fault::status(504, None)],
+            vec![
+                Fault::status(500, None),
+                Fault::status(503, Some(1)),
+                Fault::status(504, None),
+            ],
         ),
         ("too many requests", vec![Fault::status(429, Some(1))]),
         ("expired token", vec![Fault::status(401, None)]),
         ("410 as status", vec![Fault::status(410, None)]),
         ("410 as event", vec![Fault::stream(gone.clone())]),
-        ("410, then an error", vec![Fault::stream(gone.clone()), Fault::status(500, None)]),
+        (
+            "410, then an error",
+            vec![Fault::stream(gone.clone()), Fault::status(500, None)],
+        ),
         (
             "410, then half a line of a list",
             vec![Fault::stream(gone.clone()), Fault::stream(cut_line.clone())],
         ),
-        ("410, then an interrupted list", vec![Fault::stream(gone.clone()), Fault::stream(deleted)]),
-        ("410, then HTML", vec![Fault::stream(gone), Fault::stream("<html>\n".to_owned())]),
+        (
+            "410, then an interrupted list",
+            vec![Fault::stream(gone.clone()), Fault::stream(deleted)],
+        ),
+        (
+            "410, then HTML",
+            vec![Fault::stream(gone), Fault::stream("<html>\n".to_owned())],
+        ),
         ("half a line", vec![Fault::stream(cut_line)]),
         ("invalid JSON", vec![Fault::stream("{{{\n".to_owned())]),
-        ("unknown event type", vec![Fault::stream("{\"type\":\"WHAT\",\"object\":{}}\n".to_owned())]),
-        ("object without name", vec![Fault::stream("{\"type\":\"ADDED\",\"object\":{}}\n".to_owned())]),
+        (
+            "unknown event type",
+            vec![Fault::stream(
+                "{\"type\":\"WHAT\",\"object\":{}}\n".to_owned(),
+            )],
+        ),
+        (
+            "object without name",
+            vec![Fault::stream(
+                "{\"type\":\"ADDED\",\"object\":{}}\n".to_owned(),
+            )],
+        ),
         ("429 as event", vec![Fault::stream(busy)]),
         ("empty response", vec![Fault::stream(String::new())]),
     ];
@@ -75,13 +115,17 @@ async fn fault_withdraws_nothing_and_delays_no_change_for_long() {
             let source = Running::start(&api).await;
             source.sees("echo", "10.0.0.1").await;
             for path in [SERVICES, SLICES, EXPORTS, NAMESPACES] {
-                faults.iter().for_each(|fault| api.inject(path, 1, fault.clone()));
+                faults
+                    .iter()
+                    .for_each(|fault| api.inject(path, 1, fault.clone()));
             }
             api.cut();
             api.put(SLICES, slice("echo", "10.0.0.2"));
             source.sees("echo", "10.0.0.2").await;
             api.delete(SERVICES, "demo", "echo");
-            source.until(|state| state.objects.services.is_empty() && state.problems.is_empty()).await;
+            source
+                .until(|state| state.objects.services.is_empty() && state.problems.is_empty())
+                .await;
             assert_eq!(source.state().objects.exports.len(), 1, "{case}");
             assert_eq!(source.least_exports(), 1, "{case}: an export was withdrawn");
         });
@@ -104,7 +148,11 @@ async fn list_after_410_removes_deleted_objects() {
     api.delete(SERVICES, "demo", "gone");
     api.expire_versions();
     source.until(|state| !state.problems.is_empty()).await;
-    assert_eq!(source.state().objects.exports.len(), 2, "failed requests withdraw nothing");
+    assert_eq!(
+        source.state().objects.exports.len(),
+        2,
+        "failed requests withdraw nothing"
+    );
     api.clear_faults();
     source.exports(1).await;
     source.sees("echo", "10.0.0.1").await;
@@ -146,8 +194,9 @@ async fn missing_permission_is_reported_with_its_rule() {
     source.until(|state| state.problems.len() == 1).await;
     let problem = source.state().problems.first().unwrap().to_string();
     assert!(
-        problem
-            .contains("ClusterProperties: missing rule: get, list, watch of about.k8s.io/clusterproperties"),
+        problem.contains(
+            "ClusterProperties: missing rule: get, list, watch of about.k8s.io/clusterproperties"
+        ),
         "{problem}"
     );
     let observed = source.observed(|observed| observed.complete).await;
@@ -170,17 +219,30 @@ async fn crds_can_be_installed_removed_and_upgraded() {
     api.set(|shared| shared.served.clear());
     api.export("echo");
     let source = Running::start(&api).await;
-    source.until(|state| state.loaded && state.problems.len() == 4).await;
+    source
+        .until(|state| state.loaded && state.problems.len() == 4)
+        .await;
     assert_eq!(source.state().objects.exports.len(), 0);
-    assert!(source.state().problems.iter().all(|problem| problem.to_string().contains("is not installed")));
+    assert!(
+        source
+            .state()
+            .problems
+            .iter()
+            .all(|problem| problem.to_string().contains("is not installed"))
+    );
     // No watch reports a new CRD: the discovery finds it.
-    api.put(OLD_EXPORTS, json!({"metadata": {"namespace": "demo", "name": "echo"}}));
+    api.put(
+        OLD_EXPORTS,
+        json!({"metadata": {"namespace": "demo", "name": "echo"}}),
+    );
     api.set(|shared| shared.served.push(OLD_EXPORTS));
     source.sees("echo", "10.0.0.1").await;
     // Removed: the watch receives 404, and the discovery confirms it. Then a newer version is installed.
     api.set(|shared| shared.served.clear());
     api.cut();
-    source.until(|state| state.objects.exports.is_empty() && state.problems.len() == 4).await;
+    source
+        .until(|state| state.objects.exports.is_empty() && state.problems.len() == 4)
+        .await;
     api.set(|shared| shared.served = vec![EXPORTS, IMPORTS, PROPERTIES, POLICIES]);
     source.sees("echo", "10.0.0.1").await;
     source.until(|state| state.problems.is_empty()).await;
@@ -196,16 +258,26 @@ async fn invalid_object_keeps_its_last_version_and_is_reported() {
         EXPORTS,
         json!({"metadata": {"namespace": "demo", "name": "echo"}, "spec": {"exportedLabels": 7}}),
     );
-    api.put(SERVICES, json!({"metadata": {"namespace": "demo", "name": "other"}, "spec": {"ports": "none"}}));
+    api.put(
+        SERVICES,
+        json!({"metadata": {"namespace": "demo", "name": "other"}, "spec": {"ports": "none"}}),
+    );
     source.until(|state| state.problems.len() == 2).await;
     let state = source.state();
     assert_eq!(state.objects.exports.len(), 1);
     let problems: Vec<String> = state.problems.iter().map(ToString::to_string).collect();
     assert!(
-        problems.iter().any(|text| text.starts_with("ServiceExport demo/echo: is invalid")),
+        problems
+            .iter()
+            .any(|text| text.starts_with("ServiceExport demo/echo: is invalid")),
         "{problems:?}"
     );
-    assert!(problems.iter().any(|text| text.starts_with("Service demo/other: is invalid")), "{problems:?}");
+    assert!(
+        problems
+            .iter()
+            .any(|text| text.starts_with("Service demo/other: is invalid")),
+        "{problems:?}"
+    );
     api.export("echo");
     api.delete(SERVICES, "demo", "other");
     source.until(|state| state.problems.is_empty()).await;
@@ -215,11 +287,12 @@ async fn invalid_object_keeps_its_last_version_and_is_reported() {
 async fn streaming_list_with_an_error_event_falls_back_to_pages() {
     let api = FakeApi::start().await;
     api.export("echo");
-    let unsupported =
-        json!({"type": "ERROR", "object": {"code": 500, "message": "RequestWatchProgress is disabled"}});
+    let unsupported = json!({"type": "ERROR", "object": {"code": 500, "message": "RequestWatchProgress is disabled"}});
     api.inject(SERVICES, 1, Fault::stream(format!("{unsupported}\n")));
     let source = Running::start(&api).await;
-    source.until(|state| !state.objects.services.is_empty()).await;
+    source
+        .until(|state| !state.objects.services.is_empty())
+        .await;
     assert_eq!(api.count("/api/v1/services?limit="), 1);
 }
 

@@ -2,7 +2,11 @@
 //!
 //! Reading order: [`fake_api`] (objects and faults) → [`support`] (a running source) → [`faults`] → [`start`].
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed helper is a failed test")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a failed helper is a failed test"
+)]
 
 #[allow(dead_code, reason = "the unit tests use the rest")]
 mod fake_api;

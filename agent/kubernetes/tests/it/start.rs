@@ -31,17 +31,36 @@ async fn snapshot_is_used_until_the_api_server_responds() {
     drop(source);
 
     // Connections to a free port are refused.
-    let gone = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    std::fs::write(directory.path().join("kubeconfig"), kubeconfig(&format!("http://{gone}"))).unwrap();
+    let gone = TcpListener::bind("127.0.0.1:0")
+        .await
+        .unwrap()
+        .local_addr()
+        .unwrap();
+    std::fs::write(
+        directory.path().join("kubeconfig"),
+        kubeconfig(&format!("http://{gone}")),
+    )
+    .unwrap();
     let source = Running::start_in(Arc::clone(&directory), None).await;
     source.sees("echo", "10.0.0.1").await;
     let state = source.state();
-    assert!(state.problems.iter().any(|problem| problem.reason == Reason::Stale), "{:?}", state.problems);
+    assert!(
+        state
+            .problems
+            .iter()
+            .any(|problem| problem.reason == Reason::Stale),
+        "{:?}",
+        state.problems
+    );
     assert!(!source.feeds.observed.borrow().complete);
     drop(source);
 
     // The API server responds with errors: the snapshot is used after a delay, until lists succeed.
-    std::fs::write(directory.path().join("kubeconfig"), kubeconfig(&format!("http://{address}"))).unwrap();
+    std::fs::write(
+        directory.path().join("kubeconfig"),
+        kubeconfig(&format!("http://{address}")),
+    )
+    .unwrap();
     api.delete(EXPORTS, "demo", "other");
     api.put(SLICES, slice("echo", "10.0.0.5"));
     for path in [SERVICES, SLICES, EXPORTS] {
@@ -57,9 +76,17 @@ async fn snapshot_is_used_until_the_api_server_responds() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damaged_snapshot_is_renamed() {
-    let gone = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let gone = TcpListener::bind("127.0.0.1:0")
+        .await
+        .unwrap()
+        .local_addr()
+        .unwrap();
     let directory = Arc::new(TempDir::new().unwrap());
-    std::fs::write(directory.path().join("kubeconfig"), kubeconfig(&format!("http://{gone}"))).unwrap();
+    std::fs::write(
+        directory.path().join("kubeconfig"),
+        kubeconfig(&format!("http://{gone}")),
+    )
+    .unwrap();
     std::fs::write(directory.path().join("snapshot"), "nonsense").unwrap();
     let source = Running::start_in(Arc::clone(&directory), None).await;
     source.until(|state| !state.problems.is_empty()).await;
@@ -89,8 +116,15 @@ async fn nodes_are_watched_only_for_a_node_port_service() {
     let source = Running::start_in(directory, Some("demo/gateway")).await;
     let mut gateways = source.feeds.gateways.clone();
     let mut published = async |address: &str| {
-        let seen = gateways.wait_for(|now| now.external.iter().any(|one| one.address.to_string() == address));
-        tokio::time::timeout(std::time::Duration::from_secs(60), seen).await.unwrap().unwrap();
+        let seen = gateways.wait_for(|now| {
+            now.external
+                .iter()
+                .any(|one| one.address.to_string() == address)
+        });
+        tokio::time::timeout(std::time::Duration::from_secs(60), seen)
+            .await
+            .unwrap()
+            .unwrap();
     };
     published("10.0.0.3:15443").await;
     assert_eq!(api.count(NODES), 0);
@@ -100,7 +134,9 @@ async fn nodes_are_watched_only_for_a_node_port_service() {
     published("10.0.0.3:15443").await;
     let stopped = eventually(std::time::Duration::from_secs(60), async || {
         let watches = source.status.watches();
-        watches.iter().any(|watch| watch.state == WatchState::NotNeeded && watch.objects == 0)
+        watches
+            .iter()
+            .any(|watch| watch.state == WatchState::NotNeeded && watch.objects == 0)
     });
     stopped.await.unwrap();
 }

@@ -38,13 +38,19 @@ impl Running {
     /// Starts with the kubeconfig and the snapshot in a directory.
     pub(crate) async fn start_in(directory: Arc<TempDir>, gateway: Option<&str>) -> Self {
         let kubeconfig = Some(directory.path().join("kubeconfig"));
-        let client = connect(&ClientOptions { kubeconfig, context: None }).await.unwrap();
+        let client = connect(&ClientOptions {
+            kubeconfig,
+            context: None,
+        })
+        .await
+        .unwrap();
         let options = SourceOptions {
             gateway_service: gateway.map(|id| id.parse().unwrap()),
             sidecars: false,
             snapshot: directory.path().join("snapshot"),
         };
-        let (source, feeds) = KubernetesSource::open(client, options, &mut Registry::default()).unwrap();
+        let (source, feeds) =
+            KubernetesSource::open(client, options, &mut Registry::default()).unwrap();
         let status = source.status();
         let (trigger, watcher) = drain::channel();
         tokio::spawn(source.run(watcher));
@@ -52,13 +58,22 @@ impl Running {
         let (mut states, lowest) = (feeds.state.clone(), Arc::clone(&least));
         tokio::spawn(async move {
             while states.wait_for(|state| state.loaded).await.is_ok() {
-                lowest.fetch_min(states.borrow_and_update().objects.exports.len(), Ordering::Relaxed);
+                lowest.fetch_min(
+                    states.borrow_and_update().objects.exports.len(),
+                    Ordering::Relaxed,
+                );
                 if states.changed().await.is_err() {
                     return;
                 }
             }
         });
-        Self { feeds, status, _directory: directory, least, _trigger: trigger }
+        Self {
+            feeds,
+            status,
+            _directory: directory,
+            least,
+            _trigger: trigger,
+        }
     }
 
     pub(crate) fn state(&self) -> Arc<SourceState> {
@@ -72,13 +87,21 @@ impl Running {
 
     /// Waits for a state.
     #[track_caller]
-    pub(crate) fn until(&self, mut is: impl FnMut(&SourceState) -> bool) -> impl Future<Output = ()> {
+    pub(crate) fn until(
+        &self,
+        mut is: impl FnMut(&SourceState) -> bool,
+    ) -> impl Future<Output = ()> {
         let mut states = self.feeds.state.clone();
         let caller = std::panic::Location::caller();
         async move {
-            let seen = tokio::time::timeout(HANG, states.wait_for(|state| is(state))).await.is_ok();
+            let seen = tokio::time::timeout(HANG, states.wait_for(|state| is(state)))
+                .await
+                .is_ok();
             if !seen {
-                panic!("{caller}: not within {HANG:?}; the last state is {:#?}", states.borrow());
+                panic!(
+                    "{caller}: not within {HANG:?}; the last state is {:#?}",
+                    states.borrow()
+                );
             }
         }
     }
@@ -94,7 +117,8 @@ impl Running {
 
     /// Waits for this number of exports.
     pub(crate) async fn exports(&self, count: usize) {
-        self.until(|state| state.loaded && state.objects.exports.len() == count).await;
+        self.until(|state| state.loaded && state.objects.exports.len() == count)
+            .await;
     }
 
     /// Waits until a service is exported with this endpoint.
@@ -102,9 +126,14 @@ impl Running {
         let id = format!("demo/{name}").parse().unwrap();
         self.until(|state| {
             let objects = &state.objects;
-            let slices = objects.slices.get(&id).into_iter().flat_map(|slices| slices.values());
+            let slices = objects
+                .slices
+                .get(&id)
+                .into_iter()
+                .flat_map(|slices| slices.values());
             let mut endpoints = slices.flat_map(|slice| slice.endpoints.iter().flatten());
-            let served = endpoints.any(|endpoint| endpoint.addresses.iter().any(|found| found == address));
+            let served =
+                endpoints.any(|endpoint| endpoint.addresses.iter().any(|found| found == address));
             served && objects.services.contains_key(&id) && objects.exports.contains_key(&id)
         })
         .await;

@@ -9,15 +9,32 @@ fn file(name: &str, text: &str) -> (String, Vec<u8>) {
 /// Each problem as `CODE FILE:LINE FIELD: MESSAGE`.
 fn problems(files: &[(String, Vec<u8>)]) -> Vec<String> {
     let describe = |problem: Problem| {
-        let Problem { reason, file, line, field, message, .. } = problem;
-        format!("{} {file}:{} {}: {message}", reason.as_str(), line.unwrap_or(0), field.unwrap_or_default())
+        let Problem {
+            reason,
+            file,
+            line,
+            field,
+            message,
+            ..
+        } = problem;
+        format!(
+            "{} {file}:{} {}: {message}",
+            reason.as_str(),
+            line.unwrap_or(0),
+            field.unwrap_or_default()
+        )
     };
-    analyze(files, MeshSettings::default()).problems.into_iter().map(describe).collect()
+    analyze(files, MeshSettings::default())
+        .problems
+        .into_iter()
+        .map(describe)
+        .collect()
 }
 
 fn assert_problems(files: &[(String, Vec<u8>)], expected: &[&str]) {
     let found = problems(files);
-    let is_equal = found.len() == expected.len() && found.iter().zip(expected).all(|(a, b)| a.starts_with(b));
+    let is_equal =
+        found.len() == expected.len() && found.iter().zip(expected).all(|(a, b)| a.starts_with(b));
     assert!(is_equal, "found    {found:#?}\nexpected {expected:#?}");
 }
 
@@ -27,10 +44,21 @@ fn only_what_concerns_isthmus_is_reported() {
     let others = "services: {db: {image: postgres}}\n---\napiVersion: apps/v1\nkind: Deployment\n---\n\
                   apiVersion: networking.istio.io/v1\nkind: ProxyConfig\nmetadata: {name: web}\n";
     let invalid = "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: web}\nspec:\n  mtls: {mode: STRCT}\n";
-    let files =
-        [file("a.yaml", export), file("b.yaml", export), file("c.yaml", others), file("d.yaml", invalid)];
+    let files = [
+        file("a.yaml", export),
+        file("b.yaml", export),
+        file("c.yaml", others),
+        file("d.yaml", invalid),
+    ];
     assert_eq!(analyze(&files, MeshSettings::default()).objects, 2);
-    assert_problems(&files, &["duplicate b.yaml:1 ", "not_supported c.yaml:7 ", "field d.yaml:5 "]);
+    assert_problems(
+        &files,
+        &[
+            "duplicate b.yaml:1 ",
+            "not_supported c.yaml:7 ",
+            "field d.yaml:5 ",
+        ],
+    );
 }
 
 #[test]
@@ -51,7 +79,10 @@ fn ingress_of_istio_is_reported() {
 fn annotations_and_labels_need_no_value() {
     let text = "apiVersion: networking.istio.io/v1\nkind: DestinationRule\nspec: {host: '*.example.com'}\n\
                 metadata:\n  name: a\n  annotations:\n    owner:\n  labels:\n    team:\n";
-    assert_eq!(analyze(&[file("a.yaml", text)], MeshSettings::default()).objects, 1);
+    assert_eq!(
+        analyze(&[file("a.yaml", text)], MeshSettings::default()).objects,
+        1
+    );
 }
 
 /// The Services `web`, with the ports 80 and 81, and `db`, and a DestinationRule for `web`.
@@ -95,8 +126,7 @@ fn http_route(rules: &str) -> String {
 #[test]
 fn routing_documents_are_compared_with_other_objects() {
     let to_web = "  - route: [{destination: {host: web}}]\n";
-    let rule =
-        "apiVersion: networking.istio.io/v1\nkind: DestinationRule\nmetadata: {name: z}\nspec:\n  host: ";
+    let rule = "apiVersion: networking.istio.io/v1\nkind: DestinationRule\nmetadata: {name: z}\nspec:\n  host: ";
     let cases = [
         (virtual_service("web", to_web), &[][..]),
         (
@@ -186,7 +216,10 @@ fn routing_documents_are_compared_with_other_objects() {
         ),
     ];
     for (document, expected) in cases {
-        assert_problems(&[file("a.yaml", &document), file("services.yaml", SERVICES)], expected);
+        assert_problems(
+            &[file("a.yaml", &document), file("services.yaml", SERVICES)],
+            expected,
+        );
     }
 }
 
@@ -200,11 +233,16 @@ fn errors_in_routes_of_gateways_are_warnings() {
     };
     for (rule, code) in [
         ("sessionPersistence: {}", Reason::Field),
-        ("backendRefs: [{kind: Bucket, name: a}]", Reason::UnsupportedBackend),
+        (
+            "backendRefs: [{kind: Bucket, name: a}]",
+            Reason::UnsupportedBackend,
+        ),
     ] {
         let problems = analyze(&[file("a.yaml", &route(rule))], MeshSettings::default()).problems;
-        let found: Vec<_> =
-            problems.iter().map(|problem| (problem.severity, problem.reason, problem.line)).collect();
+        let found: Vec<_> = problems
+            .iter()
+            .map(|problem| (problem.severity, problem.reason, problem.line))
+            .collect();
         assert_eq!(found, [(Severity::Warning, code, Some(7))]);
     }
 }
@@ -230,8 +268,17 @@ spec: {host: api.example.com, subsets: [{name: v1, labels: {version: v1}}]}
     };
     let other_entry = "apiVersion: networking.istio.io/v1\nkind: ServiceEntry\nmetadata: {name: b}\nspec:\n  hosts: [example.com]\n  resolution: DNS\n  ports: [{number: 80, name: http, protocol: HTTP}]\n";
     for (document, expected) in [
-        (virtual_service("api.example.com", &route("{host: api.example.com, subset: v1}")), &[][..]),
-        (virtual_service("example.com", &route("{host: example.com}")), &[]),
+        (
+            virtual_service(
+                "api.example.com",
+                &route("{host: api.example.com, subset: v1}"),
+            ),
+            &[][..],
+        ),
+        (
+            virtual_service("example.com", &route("{host: example.com}")),
+            &[],
+        ),
         (
             virtual_service("example.com", &route("{host: www.example.com}")),
             &[
@@ -245,7 +292,10 @@ spec: {host: api.example.com, subsets: [{name: v1, labels: {version: v1}}]}
             ],
         ),
         (
-            virtual_service("example.com", &route("{host: api.example.com, port: {number: 81}}")),
+            virtual_service(
+                "example.com",
+                &route("{host: api.example.com, port: {number: 81}}"),
+            ),
             &[
                 "unknown_port a.yaml:8 spec.http[0].route[0].destination.port.number: host api.example.com has no TCP port",
             ],
@@ -255,13 +305,21 @@ spec: {host: api.example.com, subsets: [{name: v1, labels: {version: v1}}]}
             rule("api.example.com", "default"),
             &["same_host a.yaml:5 spec.host: is ignored, because DestinationRule default/a"],
         ),
-        (rule("example.com", "other"), &["other_namespace a.yaml:5 spec.host: is ignored, because"]),
+        (
+            rule("example.com", "other"),
+            &["other_namespace a.yaml:5 spec.host: is ignored, because"],
+        ),
         (
             other_entry.to_owned(),
-            &["same_host a.yaml:5 spec.hosts[0]: is ignored for port 80, because ServiceEntry default/a"],
+            &[
+                "same_host a.yaml:5 spec.hosts[0]: is ignored for port 80, because ServiceEntry default/a",
+            ],
         ),
     ] {
-        assert_problems(&[file("a.yaml", &document), file("entries.yaml", entries)], expected);
+        assert_problems(
+            &[file("a.yaml", &document), file("entries.yaml", entries)],
+            expected,
+        );
     }
 }
 
@@ -278,21 +336,37 @@ fn policies_are_compared_with_other_objects() {
     let strict = "{apiVersion: security.istio.io/v1, kind: PeerAuthentication, metadata: {name: default}, spec: {mtls: {mode: STRICT}}}\n---\n";
     let tokens = "apiVersion: security.istio.io/v1\nkind: RequestAuthentication\nmetadata: {name: a}\nspec:\n  \
                   jwtRules: [{issuer: 'https://id.example.com'}]\n---\n";
-    let required = policy("b", "rules: [{from: [{source: {requestPrincipals: ['*']}}]}]");
+    let required = policy(
+        "b",
+        "rules: [{from: [{source: {requestPrincipals: ['*']}}]}]",
+    );
     let cases = [
         (policy("a", &format!("{from}\n  {web}")), &[][..]),
         (
             policy("a", &format!("action: DENY\n  {from}")),
             &["plain_text a.yaml:6 spec.rules[0]: does not deny"],
         ),
-        (format!("{strict}{}", policy("a", &format!("action: DENY\n  {from}"))), &[]),
         (
-            format!("{}{}", policy("a", from), policy("b", "action: DENY\n  rules: [{}]")),
+            format!(
+                "{strict}{}",
+                policy("a", &format!("action: DENY\n  {from}"))
+            ),
+            &[],
+        ),
+        (
+            format!(
+                "{}{}",
+                policy("a", from),
+                policy("b", "action: DENY\n  rules: [{}]")
+            ),
             &[
                 "contradicting_rules a.yaml:5 spec.rules[0]: has no effect, because AuthorizationPolicy default/b",
             ],
         ),
-        (tokens.to_owned(), &["token_not_required a.yaml:5 spec.jwtRules"]),
+        (
+            tokens.to_owned(),
+            &["token_not_required a.yaml:5 spec.jwtRules"],
+        ),
         (format!("{tokens}{required}"), &[]),
         (
             format!("{service}{}", policy("a", &format!("{web}\n  {from}"))),

@@ -9,13 +9,18 @@ fn contents(text: &str) -> Contents {
 
 fn text(error: &Diagnostic) -> String {
     let line = error.position.map_or(0, |position| position.line);
-    format!("{line} {}: {}", error.field.as_deref().unwrap_or("-"), error.message)
+    format!(
+        "{line} {}: {}",
+        error.field.as_deref().unwrap_or("-"),
+        error.message
+    )
 }
 
 /// The only error of a document, which follows another one in the file.
 fn error(document: &str) -> String {
-    let found =
-        contents(&format!("apiVersion: v1\nkind: Namespace\nmetadata: {{name: demo}}\n---\n{document}"));
+    let found = contents(&format!(
+        "apiVersion: v1\nkind: Namespace\nmetadata: {{name: demo}}\n---\n{document}"
+    ));
     assert_eq!(found.errors.len(), 1, "{document}: {found:?}");
     text(&found.errors[0])
 }
@@ -87,7 +92,10 @@ fn every_error_has_line_and_field() {
     ];
     for (document, expected) in cases {
         let found = error(&document);
-        assert!(found.starts_with(expected), "{document}\nfound    {found}\nexpected {expected}");
+        assert!(
+            found.starts_with(expected),
+            "{document}\nfound    {found}\nexpected {expected}"
+        );
     }
 }
 
@@ -124,8 +132,19 @@ addressType: IPv4
 endpoints: []
 ",
     );
-    let keys: Vec<String> = found.objects.iter().map(|found| found.id.to_string()).collect();
-    assert_eq!(keys, ["Namespace demo", "Service demo/echo", "ServiceExport demo/echo"]);
+    let keys: Vec<String> = found
+        .objects
+        .iter()
+        .map(|found| found.id.to_string())
+        .collect();
+    assert_eq!(
+        keys,
+        [
+            "Namespace demo",
+            "Service demo/echo",
+            "ServiceExport demo/echo"
+        ]
+    );
     assert!(found.errors.is_empty(), "{:?}", found.errors);
     let warnings: Vec<String> = found.warnings.iter().map(text).collect();
     assert_eq!(
@@ -150,15 +169,34 @@ fn objects_are_read_as_kubectl_reads_them() {
     );
     let found = contents(&text);
     assert_eq!(found.errors, []);
-    let keys: Vec<String> = found.objects.iter().map(|found| found.id.to_string()).collect();
-    assert_eq!(keys, ["Service default/echo".to_owned(), format!("EndpointSlice default/{name}")]);
+    let keys: Vec<String> = found
+        .objects
+        .iter()
+        .map(|found| found.id.to_string())
+        .collect();
+    assert_eq!(
+        keys,
+        [
+            "Service default/echo".to_owned(),
+            format!("EndpointSlice default/{name}")
+        ]
+    );
     let mut objects = agent_objects::LocalObjects::default();
     for Found { id, object, .. } in found.objects {
         object.store(&id.key, &mut objects);
     }
     let slices = objects.slices.values().next().unwrap();
-    let endpoints = slices.values().next().unwrap().endpoints.clone().unwrap_or_default();
-    let ready: Vec<_> = endpoints.into_iter().map(|endpoint| endpoint.conditions.unwrap().ready).collect();
+    let endpoints = slices
+        .values()
+        .next()
+        .unwrap()
+        .endpoints
+        .clone()
+        .unwrap_or_default();
+    let ready: Vec<_> = endpoints
+        .into_iter()
+        .map(|endpoint| endpoint.conditions.unwrap().ready)
+        .collect();
     assert_eq!(ready, [Some(true), Some(false)]);
 }
 
@@ -171,13 +209,31 @@ fn endpoints_are_read_as_endpoint_slices() {
         object.store(&id.key, &mut objects);
     }
     let slices = &objects.slices[&"default/echo".parse().unwrap()];
-    let ready = |slice: &k8s_openapi::api::discovery::v1::EndpointSlice| -> Vec<(String, Option<bool>)> {
-        let endpoints = slice.endpoints.iter().flatten();
-        endpoints.map(|it| (it.addresses[0].clone(), it.conditions.as_ref().unwrap().ready)).collect()
-    };
+    let ready =
+        |slice: &k8s_openapi::api::discovery::v1::EndpointSlice| -> Vec<(String, Option<bool>)> {
+            let endpoints = slice.endpoints.iter().flatten();
+            endpoints
+                .map(|it| {
+                    (
+                        it.addresses[0].clone(),
+                        it.conditions.as_ref().unwrap().ready,
+                    )
+                })
+                .collect()
+        };
     let found: Vec<_> = slices.values().map(|slice| ready(slice)).collect();
-    let (first, second, third) = ("10.0.0.1".to_owned(), "10.0.0.2".to_owned(), "fd00::1".to_owned());
-    assert_eq!(found, [vec![(first, Some(true)), (second, Some(false))], vec![(third, Some(true))]]);
+    let (first, second, third) = (
+        "10.0.0.1".to_owned(),
+        "10.0.0.2".to_owned(),
+        "fd00::1".to_owned(),
+    );
+    assert_eq!(
+        found,
+        [
+            vec![(first, Some(true)), (second, Some(false))],
+            vec![(third, Some(true))]
+        ]
+    );
     let wrong = error(&text.replace("10.0.0.2", "10.0.0"));
     assert!(
         wrong.ends_with("subsets[0].notReadyAddresses[0].ip: \"10.0.0\" is not an IP address"),
@@ -188,8 +244,14 @@ fn endpoints_are_read_as_endpoint_slices() {
 #[test]
 fn number_of_errors_is_bounded() {
     let one = service("spec: {ports: [{port: 0}]}\n");
-    assert_eq!(contents(&vec![one.clone(); 3].join("---\n")).errors.len(), 3);
-    assert_eq!(contents(&vec![one; 150].join("---\n")).errors.len(), limits::MAX_PROBLEMS_PER_FILE);
+    assert_eq!(
+        contents(&vec![one.clone(); 3].join("---\n")).errors.len(),
+        3
+    );
+    assert_eq!(
+        contents(&vec![one; 150].join("---\n")).errors.len(),
+        limits::MAX_PROBLEMS_PER_FILE
+    );
 }
 
 #[test]
@@ -207,7 +269,13 @@ fn annotations_and_labels_without_entries_are_accepted() {
         ),
     ] {
         let metadata = "metadata:\n  name: web\n  annotations:\n  labels:\n";
-        let found = contents(&format!("apiVersion: {api_version}\nkind: {kind}\n{metadata}spec: {spec}\n"));
-        assert_eq!((found.objects.len(), found.errors.len()), (1, 0), "{found:?}");
+        let found = contents(&format!(
+            "apiVersion: {api_version}\nkind: {kind}\n{metadata}spec: {spec}\n"
+        ));
+        assert_eq!(
+            (found.objects.len(), found.errors.len()),
+            (1, 0),
+            "{found:?}"
+        );
     }
 }

@@ -11,9 +11,13 @@ use crate::{limits, yaml};
 pub(super) fn deny_all(text: &str) -> Vec<Found> {
     let mut namespaces = BTreeSet::new();
     for document in text.split("\n---") {
-        let lines = document.lines().filter(|line| !line.trim_start().starts_with('#'));
+        let lines = document
+            .lines()
+            .filter(|line| !line.trim_start().starts_with('#'));
         let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c);
-        let words = lines.flat_map(|line| line.split(is_separator)).filter(|word| !word.is_empty());
+        let words = lines
+            .flat_map(|line| line.split(is_separator))
+            .filter(|word| !word.is_empty());
         if words.clone().any(|word| word == SECURITY_API) {
             let mut named = words
                 .clone()
@@ -32,7 +36,11 @@ pub(super) fn deny_all(text: &str) -> Vec<Found> {
         });
         Contents::of(&yaml::documents(policy.to_string().as_bytes()).unwrap_or_default()).objects
     };
-    namespaces.into_iter().take(limits::MAX_DOCUMENTS).flat_map(policy).collect()
+    namespaces
+        .into_iter()
+        .take(limits::MAX_DOCUMENTS)
+        .flat_map(policy)
+        .collect()
 }
 
 #[cfg(test)]
@@ -44,16 +52,34 @@ mod tests {
         let api = "apiVersion: security.istio.io/v1";
         for (text, expected) in [
             (
-                format!("{api}\nmetadata:\n\tnamespace: 'shop'\n---\nmetadata: {{namespace: other}}"),
+                format!(
+                    "{api}\nmetadata:\n\tnamespace: 'shop'\n---\nmetadata: {{namespace: other}}"
+                ),
                 vec!["shop"],
             ),
             (format!("{api}\nspec: ["), vec!["default"]),
-            (format!("{api}\nkind: AuthorisationPolicy\nmetadata: {{namespace: shop}}"), vec!["shop"]),
-            (format!("{api}0\nkind: AuthorizationPolicy\nmetadata: {{namespace: shop}}"), vec!["shop"]),
-            (format!("# {api}\nkind: Service\nmetadata: {{namespace: shop"), vec![]),
+            (
+                format!("{api}\nkind: AuthorisationPolicy\nmetadata: {{namespace: shop}}"),
+                vec!["shop"],
+            ),
+            (
+                format!("{api}0\nkind: AuthorizationPolicy\nmetadata: {{namespace: shop}}"),
+                vec!["shop"],
+            ),
+            (
+                format!("# {api}\nkind: Service\nmetadata: {{namespace: shop"),
+                vec![],
+            ),
         ] {
-            let Contents { errors, replacements, .. } = Contents::parse(text.as_bytes());
-            let closed: Vec<&str> = replacements.iter().map(|found| &*found.id.key.namespace).collect();
+            let Contents {
+                errors,
+                replacements,
+                ..
+            } = Contents::parse(text.as_bytes());
+            let closed: Vec<&str> = replacements
+                .iter()
+                .map(|found| &*found.id.key.namespace)
+                .collect();
             assert_eq!((errors.len(), closed), (1, expected), "{text}");
         }
     }

@@ -39,15 +39,24 @@ const ALSO_IN_ISTIO: [Reason; 13] = [
 
 /// `None` if the finding is no difference. A reason that is not listed here is one.
 pub(super) fn verdict(finding: &AnalysisFinding) -> Option<Verdict> {
-    let AnalysisFinding { kind, field, reason, message, .. } = finding;
+    let AnalysisFinding {
+        kind,
+        field,
+        reason,
+        message,
+        ..
+    } = finding;
     match reason {
         Reason::QuotaExceeded => Some(Verdict::Unsupported),
-        Reason::UnsupportedBackend if field.to_string().ends_with(".kind") => Some(Verdict::Unsupported),
+        Reason::UnsupportedBackend if field.to_string().ends_with(".kind") => {
+            Some(Verdict::Unsupported)
+        }
         // Istio has no limit for the matches of delegates.
         Reason::InvalidDelegate if message.contains("more than") => Some(Verdict::Unsupported),
         // Istio combines the endpoints of ServiceEntries with the same host and port.
         Reason::SameHost
-            if **kind == ServiceEntry::RESOURCE && *field != FieldPath::of(&["spec", "addresses"]) =>
+            if **kind == ServiceEntry::RESOURCE
+                && *field != FieldPath::of(&["spec", "addresses"]) =>
         {
             Some(Verdict::Differs)
         }

@@ -11,7 +11,9 @@ use crate::istio::{list, text};
 const WITHOUT_EFFECT: [&str; 2] = ["defaultScope", "useDefaultGateways"];
 
 pub(super) fn add_differences(object: &Value, comparison: &mut Comparison) {
-    let Some(spec) = object.get("spec") else { return };
+    let Some(spec) = object.get("spec") else {
+        return;
+    };
     for field in WITHOUT_EFFECT {
         if spec.get(field).is_some_and(|scope| scope == "All") {
             comparison.add(Verdict::Differs, format!("spec.{field}: has no effect"));
@@ -36,7 +38,9 @@ pub(super) fn add_differences(object: &Value, comparison: &mut Comparison) {
 fn gateway(spec: &Value, comparison: &mut Comparison) {
     let addresses = list(spec, "/addresses");
     if addresses.len() > 1
-        || addresses.iter().any(|address| !matches!(text(address, "/type"), "" | "IPAddress"))
+        || addresses
+            .iter()
+            .any(|address| !matches!(text(address, "/type"), "" | "IPAddress"))
     {
         let detail = "spec.addresses: only one IPAddress is supported; for a Deployment of your own, use an Istio Gateway";
         comparison.add(Verdict::Unsupported, detail);
@@ -47,8 +51,9 @@ fn gateway(spec: &Value, comparison: &mut Comparison) {
     }
     let is_waypoint = text(spec, "/gatewayClassName").ends_with("-waypoint");
     for (index, listener) in list(spec, "/listeners").iter().enumerate() {
-        let mut differs =
-            |detail: &str| comparison.add(Verdict::Differs, format!("spec.listeners[{index}]{detail}"));
+        let mut differs = |detail: &str| {
+            comparison.add(Verdict::Differs, format!("spec.listeners[{index}]{detail}"))
+        };
         let protocols: &[&str] = if is_waypoint {
             &["HBONE", "isthmus.dev/mesh"]
         } else {
@@ -57,12 +62,20 @@ fn gateway(spec: &Value, comparison: &mut Comparison) {
         if !protocols.contains(&text(listener, "/protocol")) {
             differs(".protocol: is not supported, so the listener is not accepted");
         }
-        if ENVOY_PORTS.iter().any(|port| listener.get("port").is_some_and(|own| *own == *port)) {
+        if ENVOY_PORTS
+            .iter()
+            .any(|port| listener.get("port").is_some_and(|own| *own == *port))
+        {
             differs(".port: Envoy itself uses it, so the listener is not accepted");
         }
-        for (name, value) in listener.pointer("/tls/options").and_then(Value::as_object).into_iter().flatten()
+        for (name, value) in listener
+            .pointer("/tls/options")
+            .and_then(Value::as_object)
+            .into_iter()
+            .flatten()
         {
-            let mode = (name == TerminateMode::OPTION).then(|| TerminateMode::parse(text(value, "")));
+            let mode =
+                (name == TerminateMode::OPTION).then(|| TerminateMode::parse(text(value, "")));
             match mode {
                 Some(TerminateMode::Unknown) => {
                     differs(&format!(

@@ -6,7 +6,9 @@ use super::*;
 
 fn error(text: &str) -> String {
     let error = documents(text.as_bytes()).unwrap_err();
-    let position = error.position.map_or_else(|| "?".to_owned(), |at| format!("{}:{}", at.line, at.column));
+    let position = error
+        .position
+        .map_or_else(|| "?".to_owned(), |at| format!("{}:{}", at.line, at.column));
     format!("{position} {}", error.message)
 }
 
@@ -22,8 +24,12 @@ fn syntax_error_has_position() {
         ("a: .nan\n", "1:4"),
         (&deep, "1:6"),
     ];
-    let wrong = cases.into_iter().map(|(text, expected)| (text, expected, error(text)));
-    let wrong: Vec<_> = wrong.filter(|(_, expected, found)| !found.starts_with(expected)).collect();
+    let wrong = cases
+        .into_iter()
+        .map(|(text, expected)| (text, expected, error(text)));
+    let wrong: Vec<_> = wrong
+        .filter(|(_, expected, found)| !found.starts_with(expected))
+        .collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
@@ -32,10 +38,20 @@ fn lines_are_counted_across_documents() {
     let documents = documents(b"# comment\na: 1\n---\n# more\nb:\n  c: [1, x]\n---\n").unwrap();
     assert_eq!(documents.len(), 2);
     let path = FieldPath::of(&["b", "c"]).index(1);
-    assert_eq!(documents[1].position_of(&path), Position { line: 6, column: 10 });
+    assert_eq!(
+        documents[1].position_of(&path),
+        Position {
+            line: 6,
+            column: 10
+        }
+    );
     assert_eq!(path.to_string(), "b.c[1]");
     let missing = FieldPath::of(&["b", "nothing", "x"]);
-    assert_eq!(documents[1].position_of(&missing).line, 6, "the nearest ancestor");
+    assert_eq!(
+        documents[1].position_of(&missing).line,
+        6,
+        "the nearest ancestor"
+    );
 }
 
 #[test]
@@ -43,17 +59,30 @@ fn anchor_bomb_is_rejected_and_plain_anchor_is_not() {
     let mut bomb = "a0: &a0 [x, x, x, x, x, x, x, x, x]\n".to_owned();
     for level in 1..12 {
         let previous = format!("*a{}", level - 1);
-        bomb.push_str(&format!("a{level}: &a{level} [{}]\n", vec![previous; 9].join(", ")));
+        bomb.push_str(&format!(
+            "a{level}: &a{level} [{}]\n",
+            vec![previous; 9].join(", ")
+        ));
     }
-    assert!(error(&bomb).contains("anchors that multiply"), "{}", error(&bomb));
+    assert!(
+        error(&bomb).contains("anchors that multiply"),
+        "{}",
+        error(&bomb)
+    );
     let valid = documents(b"a: &a {x: 1}\nb: *a\n").unwrap();
-    assert_eq!(valid[0].get("b").unwrap().to_json(), serde_json::json!({"x": 1}));
+    assert_eq!(
+        valid[0].get("b").unwrap().to_json(),
+        serde_json::json!({"x": 1})
+    );
 }
 
 #[test]
 fn long_comment_after_a_key_is_accepted() {
     let text = format!("a:\n{}  b: 1\n", "# c: 2\n".repeat(200));
-    assert_eq!(documents(text.as_bytes()).unwrap()[0].to_json(), serde_json::json!({"a": {"b": 1}}));
+    assert_eq!(
+        documents(text.as_bytes()).unwrap()[0].to_json(),
+        serde_json::json!({"a": {"b": 1}})
+    );
 }
 
 #[test]
@@ -67,13 +96,26 @@ fn invalid_utf8_has_position() {
 fn utf16_and_byte_order_marks_are_accepted() {
     let text = "# ü\na: 1\n";
     let utf16 = |unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
-        std::iter::once(0xFEFF).chain(text.encode_utf16()).flat_map(unit).collect()
+        std::iter::once(0xFEFF)
+            .chain(text.encode_utf16())
+            .flat_map(unit)
+            .collect()
     };
-    for bytes in [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), format!("\u{feff}{text}").into_bytes()] {
-        assert_eq!(documents(&bytes).unwrap()[0].to_json(), serde_json::json!({"a": 1}));
+    for bytes in [
+        utf16(u16::to_le_bytes),
+        utf16(u16::to_be_bytes),
+        format!("\u{feff}{text}").into_bytes(),
+    ] {
+        assert_eq!(
+            documents(&bytes).unwrap()[0].to_json(),
+            serde_json::json!({"a": 1})
+        );
     }
     let error = documents(&[0xFF, 0xFE, b'a', 0, b'\n', 0, 0, 0xD8]).unwrap_err();
-    assert_eq!((error.message.as_str(), error.position.unwrap().line), ("is not UTF-16 text", 2));
+    assert_eq!(
+        (error.message.as_str(), error.position.unwrap().line),
+        ("is not UTF-16 text", 2)
+    );
 }
 
 #[test]
@@ -82,15 +124,25 @@ fn json_objects_need_no_separator() {
     let json: Vec<_> = found.iter().map(Node::to_json).collect();
     assert_eq!(
         json,
-        [serde_json::json!({"a": 1}), serde_json::json!({"b": [2]}), serde_json::json!({"c": 3})]
+        [
+            serde_json::json!({"a": 1}),
+            serde_json::json!({"b": [2]}),
+            serde_json::json!({"c": 3})
+        ]
     );
     assert_eq!(found[1].position_of(&FieldPath::of(&["b"])).line, 3);
-    assert_eq!(error("{\"a\": 1}\n{\"b\": 1, \"b\": 2}\n").split(':').next(), Some("2"));
+    assert_eq!(
+        error("{\"a\": 1}\n{\"b\": 1, \"b\": 2}\n")
+            .split(':')
+            .next(),
+        Some("2")
+    );
 }
 
 #[test]
 fn scalars_have_the_types_of_kubernetes() {
-    let documents = documents(b"{a: 1, b: '1', c: yes, d: true, e: 1.5, f: ~, g: 0x10, h: 1e3}").unwrap();
+    let documents =
+        documents(b"{a: 1, b: '1', c: yes, d: true, e: 1.5, f: ~, g: 0x10, h: 1e3}").unwrap();
     let expected = serde_json::json!(
         {"a": 1, "b": "1", "c": "yes", "d": true, "e": 1.5, "f": null, "g": 16, "h": 1000.0});
     assert_eq!(documents[0].to_json(), expected);

@@ -12,7 +12,9 @@ use crate::limits::MAX_DOCUMENTS;
 /// Decodes UTF-8, or UTF-16 with a byte order mark.
 pub(super) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Diagnostic> {
     match decode_utf16(bytes) {
-        Some(text) => text.map(Cow::Owned).map_err(|before| not_text("is not UTF-16 text", &before)),
+        Some(text) => text
+            .map(Cow::Owned)
+            .map_err(|before| not_text("is not UTF-16 text", &before)),
         None => utf8(bytes.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(bytes)),
     }
 }
@@ -29,8 +31,16 @@ fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, Diagnostic> {
 fn not_text(message: &str, before: &str) -> Diagnostic {
     let line = before.rsplit('\n').next().unwrap_or_default();
     let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX).saturating_add(1);
-    let position = Position { line: number(newlines(before)), column: number(line.chars().count()) };
-    Diagnostic { reason: Reason::NotText, position: Some(position), field: None, message: message.to_owned() }
+    let position = Position {
+        line: number(newlines(before)),
+        column: number(line.chars().count()),
+    };
+    Diagnostic {
+        reason: Reason::NotText,
+        position: Some(position),
+        field: None,
+        message: message.to_owned(),
+    }
 }
 
 fn newlines(text: &str) -> usize {

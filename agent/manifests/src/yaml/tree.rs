@@ -42,7 +42,10 @@ impl Node {
             Tree::Text(value) => Value::String(value.clone()),
             Tree::List(items) => Value::Array(items.iter().map(Self::to_json).collect()),
             Tree::Map(entries) => Value::Object(
-                entries.iter().map(|(key, value)| (key.clone(), value.to_json())).collect::<Map<_, _>>(),
+                entries
+                    .iter()
+                    .map(|(key, value)| (key.clone(), value.to_json()))
+                    .collect::<Map<_, _>>(),
             ),
         }
     }
@@ -59,7 +62,9 @@ impl Node {
         self.position.line += lines;
         match &mut self.value {
             Tree::List(items) => items.iter_mut().for_each(|item| item.move_down(lines)),
-            Tree::Map(entries) => entries.iter_mut().for_each(|(_, value)| value.move_down(lines)),
+            Tree::Map(entries) => entries
+                .iter_mut()
+                .for_each(|(_, value)| value.move_down(lines)),
             Tree::Null | Tree::Bool(_) | Tree::Number(_) | Tree::Text(_) => {}
         }
     }
@@ -67,7 +72,10 @@ impl Node {
     /// The value of a key, if this is a map.
     pub fn get(&self, key: &str) -> Option<&Self> {
         match &self.value {
-            Tree::Map(entries) => entries.iter().find(|(found, _)| found == key).map(|(_, value)| value),
+            Tree::Map(entries) => entries
+                .iter()
+                .find(|(found, _)| found == key)
+                .map(|(_, value)| value),
             _ => None,
         }
     }
@@ -122,7 +130,13 @@ impl<'de> Deserialize<'de> for Node {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let spanned = Spanned::<Tree>::deserialize(deserializer)?;
         let at = spanned.referenced;
-        Ok(Self { position: Position { line: at.line(), column: at.column() }, value: spanned.value })
+        Ok(Self {
+            position: Position {
+                line: at.line(),
+                column: at.column(),
+            },
+            value: spanned.value,
+        })
     }
 }
 
@@ -166,7 +180,9 @@ impl<'de> Visitor<'de> for TreeVisitor {
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Tree, E> {
-        Number::from_f64(value).map(Tree::Number).ok_or_else(|| E::custom("the number is not finite"))
+        Number::from_f64(value)
+            .map(Tree::Number)
+            .ok_or_else(|| E::custom("the number is not finite"))
     }
 
     fn visit_str<E: Error>(self, value: &str) -> Result<Tree, E> {

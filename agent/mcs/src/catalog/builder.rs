@@ -8,7 +8,9 @@ use agent_exports::local::{LocalExport, LocalView};
 use federation_model::sorted_lookup::SortedLookup;
 use federation_model::{ClusterId, Export, Exporters, FederationView, Import, Revision, ServiceId};
 
-use super::{CatalogService, ClustersetCatalog, ExportValidity, Exporter, Freshness, MergedService};
+use super::{
+    CatalogService, ClustersetCatalog, ExportValidity, Exporter, Freshness, MergedService,
+};
 
 /// Keeps the last catalog and its inputs, so that only services with a changed export are merged again.
 #[derive(Debug, Default)]
@@ -52,7 +54,12 @@ impl CatalogBuilder {
                 _ => Freshness::Cached,
             },
             member: view.clusters.contains_key(cluster),
-            alive: view.clusters.values().filter(|c| c.lease.is_held()).map(|c| c.id.clone()).collect(),
+            alive: view
+                .clusters
+                .values()
+                .filter(|c| c.lease.is_held())
+                .map(|c| c.id.clone())
+                .collect(),
             services: self.services(cluster, view, local),
             own_exports: own_exports(view, local),
         };
@@ -71,7 +78,10 @@ impl CatalogBuilder {
         let mut before = SortedLookup::new(std::mem::take(&mut self.inputs));
         let mut last = SortedLookup::new(&self.last.services);
         let mut vips = SortedLookup::new(&view.vips);
-        let (mut valid, mut invalid) = (SortedLookup::new(&local.exports), SortedLookup::new(&local.invalid));
+        let (mut valid, mut invalid) = (
+            SortedLookup::new(&local.exports),
+            SortedLookup::new(&local.invalid),
+        );
         let (mut all_inputs, mut services) = (Vec::new(), Vec::new());
         for (id, exporters) in &view.exports {
             let own = match (valid.take(id), invalid.take(id)) {
@@ -79,13 +89,17 @@ impl CatalogBuilder {
                 (None, Some(_)) => OwnExport::Invalid,
                 (None, None) => OwnExport::Unchecked,
             };
-            let inputs = ServiceInputs { exporters: Arc::clone(exporters), own };
+            let inputs = ServiceInputs {
+                exporters: Arc::clone(exporters),
+                own,
+            };
             let vip = vips.take(id).copied();
             let last = last.take(id);
             let service = match (last, before.take(id)) {
-                (Some(last), Some(before)) if before.same_pointers(&inputs) => {
-                    CatalogService { vip, ..last.clone() }
-                }
+                (Some(last), Some(before)) if before.same_pointers(&inputs) => CatalogService {
+                    vip,
+                    ..last.clone()
+                },
                 _ => build_service(cluster, &inputs, last, vip),
             };
             all_inputs.push((id.clone(), inputs));
@@ -101,7 +115,8 @@ impl ServiceInputs {
     fn same_pointers(&self, other: &Self) -> bool {
         let same_own = match (&self.own, &other.own) {
             (OwnExport::Valid(one), OwnExport::Valid(other)) => Arc::ptr_eq(one, other),
-            (OwnExport::Invalid, OwnExport::Invalid) | (OwnExport::Unchecked, OwnExport::Unchecked) => true,
+            (OwnExport::Invalid, OwnExport::Invalid)
+            | (OwnExport::Unchecked, OwnExport::Unchecked) => true,
             _ => false,
         };
         same_own && Arc::ptr_eq(&self.exporters, &other.exporters)
@@ -114,15 +129,22 @@ fn build_service(
     last: Option<&CatalogService>,
     vip: Option<federation_model::Vip>,
 ) -> CatalogService {
-    let unchecked = matches!(inputs.own, OwnExport::Unchecked) && inputs.exporters.contains_key(cluster);
+    let unchecked =
+        matches!(inputs.own, OwnExport::Unchecked) && inputs.exporters.contains_key(cluster);
     // An equal result keeps the old pointer.
     let reuse = |last: Option<&Arc<MergedService>>, new: Option<MergedService>| {
         let new = new?;
-        Some(last.filter(|last| ***last == new).map_or_else(|| Arc::new(new), Arc::clone))
+        Some(
+            last.filter(|last| ***last == new)
+                .map_or_else(|| Arc::new(new), Arc::clone),
+        )
     };
     CatalogService {
         vip,
-        merged: reuse(last.and_then(|last| last.merged.as_ref()), merge(cluster, inputs, false)),
+        merged: reuse(
+            last.and_then(|last| last.merged.as_ref()),
+            merge(cluster, inputs, false),
+        ),
         merged_with_unchecked: reuse(
             last.and_then(|last| last.merged_with_unchecked.as_ref()),
             unchecked.then(|| merge(cluster, inputs, true)).flatten(),
@@ -130,10 +152,18 @@ fn build_service(
     }
 }
 
-fn merge(cluster: &ClusterId, inputs: &ServiceInputs, with_unchecked: bool) -> Option<MergedService> {
+fn merge(
+    cluster: &ClusterId,
+    inputs: &ServiceInputs,
+    with_unchecked: bool,
+) -> Option<MergedService> {
     let visible = |export| visible_export(export, cluster, &inputs.own, with_unchecked);
-    let exports: Vec<Cow<'_, Export>> =
-        inputs.exporters.values().map(AsRef::as_ref).filter_map(visible).collect();
+    let exports: Vec<Cow<'_, Export>> = inputs
+        .exporters
+        .values()
+        .map(AsRef::as_ref)
+        .filter_map(visible)
+        .collect();
     let import = Import::merge(exports.iter().map(AsRef::as_ref))?;
     let exporters = exports.into_iter().map(exporter).collect();
     Some(MergedService { import, exporters })
@@ -151,7 +181,11 @@ fn visible_export<'a>(
     match own {
         OwnExport::Valid(own) => {
             let (first_seen, generation) = (export.first_seen, export.generation);
-            Some(Cow::Owned(Export { first_seen, generation, ..Export::clone(&own.export) }))
+            Some(Cow::Owned(Export {
+                first_seen,
+                generation,
+                ..Export::clone(&own.export)
+            }))
         }
         OwnExport::Unchecked if with_unchecked => Some(Cow::Borrowed(export)),
         OwnExport::Unchecked | OwnExport::Invalid => None,
@@ -160,16 +194,35 @@ fn visible_export<'a>(
 
 fn exporter(export: Cow<'_, Export>) -> Exporter {
     let ready = export.ready() > 0;
-    let Export { cluster, ports, ip_families, endpoints, .. } = export.into_owned();
-    Exporter { cluster, ports, ip_families, ready, endpoints }
+    let Export {
+        cluster,
+        ports,
+        ip_families,
+        endpoints,
+        ..
+    } = export.into_owned();
+    Exporter {
+        cluster,
+        ports,
+        ip_families,
+        ready,
+        endpoints,
+    }
 }
 
 fn own_exports(view: &FederationView, local: &LocalView) -> BTreeMap<ServiceId, ExportValidity> {
     let invalid = local.invalid.iter().map(|(id, reason)| {
         let is_exported = local.exports.contains_key(id);
-        let validity = if is_exported { ExportValidity::OldSettings } else { ExportValidity::Invalid };
+        let validity = if is_exported {
+            ExportValidity::OldSettings
+        } else {
+            ExportValidity::Invalid
+        };
         (id.clone(), validity(reason.clone()))
     });
-    let valid = local.exports.keys().map(|id| (id.clone(), ExportValidity::Valid(local.warning(id, view))));
+    let valid = local
+        .exports
+        .keys()
+        .map(|id| (id.clone(), ExportValidity::Valid(local.warning(id, view))));
     valid.chain(invalid).collect()
 }

@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use agent_exports::local::{LocalExport, LocalView};
 use federation_model::{
-    ClusterId, Export, ExportKind, ExportScope, FederationView, Lease, ServiceId, UnixMillis, VipRanges,
-    testing,
+    ClusterId, Export, ExportKind, ExportScope, FederationView, Lease, ServiceId, UnixMillis,
+    VipRanges, testing,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -30,7 +30,11 @@ fn unchanged(before: &str, after: &str) -> bool {
     let mut build = |yaml: &str| {
         let (view, local) = views(&federation(yaml));
         let catalog = builder.build(&here(), &view, &local, true);
-        assert_eq!(*catalog, *CatalogBuilder::default().build(&here(), &view, &local, true), "{yaml}");
+        assert_eq!(
+            *catalog,
+            *CatalogBuilder::default().build(&here(), &view, &local, true),
+            "{yaml}"
+        );
         catalog
     };
     Arc::ptr_eq(&build(before), &build(after))
@@ -39,20 +43,49 @@ fn unchanged(before: &str, after: &str) -> bool {
 #[test]
 fn catalog_ignores_endpoints_behind_a_vip() {
     let of = |kind: &str, endpoints: &str| {
-        format!("{{cluster: west, service: demo/echo, ports: [':80/TCP'], {kind}endpoints: [{endpoints}]}}")
+        format!(
+            "{{cluster: west, service: demo/echo, ports: [':80/TCP'], {kind}endpoints: [{endpoints}]}}"
+        )
     };
     let vip = "{cluster: west, service: demo/echo, ports: [':80/TCP']";
     let own = "{cluster: east, service: demo/echo, ports: [':80/TCP']";
-    let (one, two) = ("{address: 10.0.0.1}", "{address: 10.0.0.1}, {address: 10.0.0.2}");
+    let (one, two) = (
+        "{address: 10.0.0.1}",
+        "{address: 10.0.0.1}, {address: 10.0.0.2}",
+    );
     for (before, after, same) in [
         (format!("{vip}}}"), format!("{vip}}}"), true),
-        (format!("{vip}}}"), format!("{vip}, not_ready: true}}"), false),
+        (
+            format!("{vip}}}"),
+            format!("{vip}, not_ready: true}}"),
+            false,
+        ),
         (format!("{own}}}"), format!("{own}}}"), true),
-        (format!("{own}}}"), format!("{own}, not_ready: true}}"), false),
-        (format!("{own}}}"), format!("{own}, withdrawn: true}}"), false),
-        (format!("{vip}}}"), format!("{vip}, labels: {{a: b}}}}"), false),
-        (of("headless: true, ", one), of("headless: true, ", one), true),
-        (of("headless: true, ", one), of("headless: true, ", two), false),
+        (
+            format!("{own}}}"),
+            format!("{own}, not_ready: true}}"),
+            false,
+        ),
+        (
+            format!("{own}}}"),
+            format!("{own}, withdrawn: true}}"),
+            false,
+        ),
+        (
+            format!("{vip}}}"),
+            format!("{vip}, labels: {{a: b}}}}"),
+            false,
+        ),
+        (
+            of("headless: true, ", one),
+            of("headless: true, ", one),
+            true,
+        ),
+        (
+            of("headless: true, ", one),
+            of("headless: true, ", two),
+            false,
+        ),
         (format!("{vip}}}"), String::new(), false),
     ] {
         assert_eq!(unchanged(&before, &after), same, "{before} -> {after}");
@@ -61,7 +94,9 @@ fn catalog_ignores_endpoints_behind_a_vip() {
 
 #[test]
 fn catalog_ignores_generations_and_endpoint_counts() {
-    let (mut view, local) = views(&federation("{cluster: west, service: demo/echo, ports: [':80/TCP']}"));
+    let (mut view, local) = views(&federation(
+        "{cluster: west, service: demo/echo, ports: [':80/TCP']}",
+    ));
     let mut builder = CatalogBuilder::default();
     let before = builder.build(&here(), &view, &local, true);
     let exporters = Arc::make_mut(view.exports.get_mut(&echo()).unwrap());
@@ -69,7 +104,10 @@ fn catalog_ignores_generations_and_endpoint_counts() {
     export.generation.0 += 1;
     export.localities[0].ready += 3;
     view.revision.0 += 1;
-    assert!(Arc::ptr_eq(&before, &builder.build(&here(), &view, &local, true)));
+    assert!(Arc::ptr_eq(
+        &before,
+        &builder.build(&here(), &view, &local, true)
+    ));
 }
 
 #[test]
@@ -82,7 +120,11 @@ fn unchecked_own_export_is_kept_separate() {
     let service = &catalog.services[&echo()];
     let exporters = |merged: &Option<Arc<MergedService>>| -> Vec<String> {
         let merged = merged.as_ref().unwrap();
-        merged.exporters.iter().map(|exporter| exporter.cluster.to_string()).collect()
+        merged
+            .exporters
+            .iter()
+            .map(|exporter| exporter.cluster.to_string())
+            .collect()
     };
     assert_eq!(exporters(&service.merged), ["west"]);
     assert_eq!(exporters(&service.merged_with_unchecked), ["east", "west"]);

@@ -50,7 +50,10 @@ fn describe(conflict: Conflict, import: &Import) -> (&'static str, String) {
                 SessionAffinity::None => 0,
                 SessionAffinity::ClientIp { timeout_seconds } => timeout_seconds,
             };
-            ("session affinity config", format!("a timeout of {seconds} seconds"))
+            (
+                "session affinity config",
+                format!("a timeout of {seconds} seconds"),
+            )
         }
         Conflict::AnnotationsConflict => ("annotations", "those".to_owned()),
         Conflict::LabelsConflict => ("labels", "those".to_owned()),
@@ -63,10 +66,14 @@ fn describe(conflict: Conflict, import: &Import) -> (&'static str, String) {
         ),
         Conflict::TrafficDistributionConflict => {
             let value = import.traffic_distribution.as_deref();
-            ("traffic distribution", value.map_or_else(|| "none".to_owned(), quoted))
+            (
+                "traffic distribution",
+                value.map_or_else(|| "none".to_owned(), quoted),
+            )
         }
-        Conflict::IPFamilyConflict => {
-            ("IP families", "all of them; clients with one IP family reach only some endpoints".to_owned())
-        }
+        Conflict::IPFamilyConflict => (
+            "IP families",
+            "all of them; clients with one IP family reach only some endpoints".to_owned(),
+        ),
     }
 }

@@ -32,14 +32,21 @@ pub(super) fn derived(
     if service.import.kind == ExportKind::Headless {
         return (mode != AddressMode::Vip).then_some((name, headless));
     }
-    let forwarded = service.import.ports.iter().filter(|merged| merged.port.protocol != Protocol::Sctp);
+    let forwarded = service
+        .import
+        .ports
+        .iter()
+        .filter(|merged| merged.port.protocol != Protocol::Sctp);
     let mut ports: Vec<ServicePort> = forwarded.map(|merged| derived_port(&merged.port)).collect();
     ports.sort_by_key(|port| (port.port, port.protocol));
     let vips = vips(service, input);
     if ports.is_empty() || vips.is_empty() {
         return None;
     }
-    let existing = observed.derived.get(&name).and_then(|existing| existing.content.as_ref());
+    let existing = observed
+        .derived
+        .get(&name)
+        .and_then(|existing| existing.content.as_ref());
     let had_vips = existing.is_some_and(|existing| existing.kind == DerivedKind::LoadBalancer);
     let access = input.access(service.id);
     let has_vips = match mode {
@@ -47,20 +54,36 @@ pub(super) fn derived(
         AddressMode::ClusterIp { keep_vips } => keep_vips && had_vips,
         AddressMode::Vip => true,
     };
-    let (kind, vips) =
-        if has_vips { (DerivedKind::LoadBalancer, vips) } else { (DerivedKind::ClusterIp, Vec::new()) };
+    let (kind, vips) = if has_vips {
+        (DerivedKind::LoadBalancer, vips)
+    } else {
+        (DerivedKind::ClusterIp, Vec::new())
+    };
     let is_direct = access.local_path != LocalPath::Gateway;
     let session_affinity = service.import.session_affinity;
-    Some((name, DerivedContent { kind, ports, is_direct, session_affinity, vips, ..headless }))
+    Some((
+        name,
+        DerivedContent {
+            kind,
+            ports,
+            is_direct,
+            session_affinity,
+            vips,
+            ..headless
+        },
+    ))
 }
 
 /// An existing Service keeps its name, because a new one would have another cluster IP.
 fn choose_name(import: &ServiceId, mode: AddressMode, observed: &ObservedObjects) -> ObjectName {
     let hashed = names::derived_name(import);
-    let is_managed = |name: &ObjectName| observed.derived.get(name).map(|existing| existing.managed);
+    let is_managed =
+        |name: &ObjectName| observed.derived.get(name).map(|existing| existing.managed);
     let has_hashed = is_managed(&hashed) == Some(true);
     match names::readable_name(import) {
-        Some(readable) if !has_hashed && is_managed(&readable).unwrap_or(mode != AddressMode::Vip) => {
+        Some(readable)
+            if !has_hashed && is_managed(&readable).unwrap_or(mode != AddressMode::Vip) =>
+        {
             readable
         }
         _ => hashed,
@@ -70,7 +93,10 @@ fn choose_name(import: &ServiceId, mode: AddressMode, observed: &ObservedObjects
 fn derived_port(port: &ServicePort) -> ServicePort {
     ServicePort {
         name: names::derived_port_name(port),
-        app_protocol: port.app_protocol.clone().filter(|text| metadata::is_qualified_name(text)),
+        app_protocol: port
+            .app_protocol
+            .clone()
+            .filter(|text| metadata::is_qualified_name(text)),
         ..port.clone()
     }
 }

@@ -21,27 +21,60 @@ pub(super) fn add(
     input: &Input,
     gateways: &Gateways,
 ) {
-    let direct = input.direct.get(&derived.import).map_or(&[][..], AsRef::as_ref);
+    let direct = input
+        .direct
+        .get(&derived.import)
+        .map_or(&[][..], AsRef::as_ref);
     // Clients can have cached an address of an IP family that the pods lack.
     let is_changing = input.access(&derived.import).local_path == LocalPath::BecomingDirect;
     for family in input.families.iter().copied() {
-        let pods = || direct.iter().filter(|pod| !is_changing || IpFamily::of(pod.address) == family);
-        let is_direct =
-            |port: &ServicePort| pods().any(|pod| pod.ports.contains_key(&(port.port, port.protocol)));
-        let forwarded: Vec<&ServicePort> = derived.ports.iter().filter(|port| !is_direct(port)).collect();
+        let pods = || {
+            direct
+                .iter()
+                .filter(|pod| !is_changing || IpFamily::of(pod.address) == family)
+        };
+        let is_direct = |port: &ServicePort| {
+            pods().any(|pod| pod.ports.contains_key(&(port.port, port.protocol)))
+        };
+        let forwarded: Vec<&ServicePort> = derived
+            .ports
+            .iter()
+            .filter(|port| !is_direct(port))
+            .collect();
         let mut contents = direct_slices(name, derived, direct, family);
         if !forwarded.is_empty()
             && let Some(addresses) = gateways.get(&family)
         {
-            let ports =
-                forwarded.iter().filter_map(|port| gateway_port(&derived.import, port, input)).collect();
-            let role = SliceRole::Derived { service: name.name.clone() };
-            let endpoints = addresses.iter().map(|address| gateway(*address, true)).collect();
-            contents.insert(0, SliceContent { role, family, ports, endpoints });
+            let ports = forwarded
+                .iter()
+                .filter_map(|port| gateway_port(&derived.import, port, input))
+                .collect();
+            let role = SliceRole::Derived {
+                service: name.name.clone(),
+            };
+            let endpoints = addresses
+                .iter()
+                .map(|address| gateway(*address, true))
+                .collect();
+            contents.insert(
+                0,
+                SliceContent {
+                    role,
+                    family,
+                    ports,
+                    endpoints,
+                },
+            );
         }
         for (index, content) in contents.into_iter().enumerate() {
-            let slice = DesiredSlice { import: derived.import.clone(), content };
-            slices.insert(names::derived_slice_name(&derived.import, family, index), slice);
+            let slice = DesiredSlice {
+                import: derived.import.clone(),
+                content,
+            };
+            slices.insert(
+                names::derived_slice_name(&derived.import, family, index),
+                slice,
+            );
         }
     }
 }
@@ -54,22 +87,44 @@ fn direct_slices(
     family: IpFamily,
 ) -> Vec<SliceContent> {
     let mut by_ports: BTreeMap<Vec<SlicePort>, BTreeSet<SliceEndpoint>> = BTreeMap::new();
-    for DirectEndpoint { address, hostname, ports } in endpoints {
+    for DirectEndpoint {
+        address,
+        hostname,
+        ports,
+    } in endpoints
+    {
         if IpFamily::of(*address) != family || !is_valid_endpoint(*address) {
             continue;
         }
         let target = |port: &ServicePort| {
-            Some(SlicePort { port: *ports.get(&(port.port, port.protocol))?, ..exported_port(port) })
+            Some(SlicePort {
+                port: *ports.get(&(port.port, port.protocol))?,
+                ..exported_port(port)
+            })
         };
-        let endpoint =
-            SliceEndpoint { address: *address, ready: true, hostname: hostname.clone(), zone: None };
-        by_ports.entry(derived.ports.iter().filter_map(target).collect()).or_default().insert(endpoint);
+        let endpoint = SliceEndpoint {
+            address: *address,
+            ready: true,
+            hostname: hostname.clone(),
+            zone: None,
+        };
+        by_ports
+            .entry(derived.ports.iter().filter_map(target).collect())
+            .or_default()
+            .insert(endpoint);
     }
     let mut slices = Vec::new();
     for (ports, endpoints) in by_ports {
         for part in Vec::from_iter(endpoints).chunks(MAX_SLICE) {
-            let role = SliceRole::Direct { service: name.name.clone() };
-            slices.push(SliceContent { role, family, ports: ports.clone(), endpoints: part.to_vec() });
+            let role = SliceRole::Direct {
+                service: name.name.clone(),
+            };
+            slices.push(SliceContent {
+                role,
+                family,
+                ports: ports.clone(),
+                endpoints: part.to_vec(),
+            });
         }
     }
     slices

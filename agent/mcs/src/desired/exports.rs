@@ -28,25 +28,45 @@ pub(super) fn conditions(
     let exists = |(id, export): &(&ServiceId, &Arc<ObservedObject<Vec<ObservedCondition>>>)| {
         !export.deleting && observed.namespaces.contains(&id.namespace)
     };
-    let with_conditions = |(id, existing): (&ServiceId, &Arc<ObservedObject<Vec<ObservedCondition>>>)| {
-        let conditions = match input.catalog.own_exports.get(id)? {
-            ExportValidity::Invalid(reason) => invalid_conditions(reason),
-            ExportValidity::Valid(warning) => {
-                let warning = warning.iter().map(|warning| format!(" {}", sentence(warning)));
-                let message = format!("The Service can be exported.{}", warning.collect::<String>());
-                let valid = condition(ConditionKind::Valid, ConditionStatus::True, "Valid", &message);
-                exported_conditions(valid, id, existing, input, services)
-            }
-            ExportValidity::OldSettings(error) => {
-                let message = format!("{error}. The last valid settings stay in use.");
-                let invalid =
-                    condition(ConditionKind::Valid, ConditionStatus::False, "InvalidService", &message);
-                exported_conditions(invalid, id, existing, input, services)
-            }
+    let with_conditions =
+        |(id, existing): (&ServiceId, &Arc<ObservedObject<Vec<ObservedCondition>>>)| {
+            let conditions = match input.catalog.own_exports.get(id)? {
+                ExportValidity::Invalid(reason) => invalid_conditions(reason),
+                ExportValidity::Valid(warning) => {
+                    let warning = warning
+                        .iter()
+                        .map(|warning| format!(" {}", sentence(warning)));
+                    let message = format!(
+                        "The Service can be exported.{}",
+                        warning.collect::<String>()
+                    );
+                    let valid = condition(
+                        ConditionKind::Valid,
+                        ConditionStatus::True,
+                        "Valid",
+                        &message,
+                    );
+                    exported_conditions(valid, id, existing, input, services)
+                }
+                ExportValidity::OldSettings(error) => {
+                    let message = format!("{error}. The last valid settings stay in use.");
+                    let invalid = condition(
+                        ConditionKind::Valid,
+                        ConditionStatus::False,
+                        "InvalidService",
+                        &message,
+                    );
+                    exported_conditions(invalid, id, existing, input, services)
+                }
+            };
+            Some((id.clone(), conditions))
         };
-        Some((id.clone(), conditions))
-    };
-    observed.exports.iter().filter(exists).filter_map(with_conditions).collect()
+    observed
+        .exports
+        .iter()
+        .filter(exists)
+        .filter_map(with_conditions)
+        .collect()
 }
 
 /// An invalid export has no condition `Conflict`, because it is not exported.
@@ -59,8 +79,18 @@ fn invalid_conditions(error: &InvalidExport) -> Vec<Condition> {
     let error = error.to_string();
     let message = format!("Not exported: {error}.");
     vec![
-        condition(ConditionKind::Valid, ConditionStatus::False, reason, &sentence(&error)),
-        condition(ConditionKind::Ready, ConditionStatus::False, "Failed", &message),
+        condition(
+            ConditionKind::Valid,
+            ConditionStatus::False,
+            reason,
+            &sentence(&error),
+        ),
+        condition(
+            ConditionKind::Ready,
+            ConditionStatus::False,
+            "Failed",
+            &message,
+        ),
     ]
 }
 
@@ -74,14 +104,19 @@ fn exported_conditions(
 ) -> Vec<Condition> {
     let publish_state = input.publish_states.get(id);
     if input.catalog.freshness != Freshness::Confirmed {
-        return std::iter::once(valid).chain(previous_conditions(existing, publish_state)).collect();
+        return std::iter::once(valid)
+            .chain(previous_conditions(existing, publish_state))
+            .collect();
     }
     let service = services.binary_search_by(|service| service.id.cmp(id)).ok();
     let service = service.and_then(|at| services.get(at));
     let own = service.filter(|service| service.exporter(&input.plan.cluster).is_some());
     let ready = ready(publish_state, own.is_some());
     let conflict = own.map(|service| conflict(service.import, input));
-    std::iter::once(valid).chain([ready]).chain(conflict).collect()
+    std::iter::once(valid)
+        .chain([ready])
+        .chain(conflict)
+        .collect()
 }
 
 /// The existing conditions, which stay until the federation's view is confirmed. Those of an export that was invalid
@@ -90,11 +125,23 @@ fn previous_conditions(
     existing: &ObservedObject<Vec<ObservedCondition>>,
     publish_state: Option<&PublishState>,
 ) -> Vec<Condition> {
-    let previous = existing.content.iter().flatten().map(|observed| &observed.condition);
-    let previous: Vec<Condition> = previous.filter(|c| c.kind != ConditionKind::Valid).cloned().collect();
-    let was_ready =
-        previous.iter().any(|c| c.kind == ConditionKind::Ready && c.status == ConditionStatus::True);
-    if was_ready { previous } else { vec![ready(publish_state, false)] }
+    let previous = existing
+        .content
+        .iter()
+        .flatten()
+        .map(|observed| &observed.condition);
+    let previous: Vec<Condition> = previous
+        .filter(|c| c.kind != ConditionKind::Valid)
+        .cloned()
+        .collect();
+    let was_ready = previous
+        .iter()
+        .any(|c| c.kind == ConditionKind::Ready && c.status == ConditionStatus::True);
+    if was_ready {
+        previous
+    } else {
+        vec![ready(publish_state, false)]
+    }
 }
 
 /// An export in the catalog stays `Ready` while changes to it are pending. Otherwise each change of an endpoint would
@@ -103,7 +150,11 @@ fn ready(publish_state: Option<&PublishState>, in_catalog: bool) -> Condition {
     let (status, reason, message) = match publish_state {
         Some(PublishState::Rejected(reason)) => {
             let reason = reason.trim_end_matches('.');
-            (ConditionStatus::False, "Failed", format!("Rejected by the federation: {reason}."))
+            (
+                ConditionStatus::False,
+                "Failed",
+                format!("Rejected by the federation: {reason}."),
+            )
         }
         Some(PublishState::Committed) => (ConditionStatus::True, "Exported", EXPORTED.to_owned()),
         _ if in_catalog => (ConditionStatus::True, "Exported", EXPORTED.to_owned()),
@@ -120,21 +171,47 @@ const EXPORTED: &str = "The service is exported to the federation.";
 fn conflict(import: &Import, input: &Input) -> Condition {
     if import.conflicts.is_empty() {
         let message = "All exporting clusters agree.";
-        return condition(ConditionKind::Conflict, ConditionStatus::False, "NoConflicts", message);
+        return condition(
+            ConditionKind::Conflict,
+            ConditionStatus::False,
+            "NoConflicts",
+            message,
+        );
     }
-    let reasons: Vec<&str> = import.conflicts.keys().map(|conflict| conflict.reason()).collect();
+    let reasons: Vec<&str> = import
+        .conflicts
+        .keys()
+        .map(|conflict| conflict.reason())
+        .collect();
     let message = conflict::message(import, &input.plan.cluster);
-    condition(ConditionKind::Conflict, ConditionStatus::True, &reasons.join(","), &message)
+    condition(
+        ConditionKind::Conflict,
+        ConditionStatus::True,
+        &reasons.join(","),
+        &message,
+    )
 }
 
-fn condition(kind: ConditionKind, status: ConditionStatus, reason: &str, message: &str) -> Condition {
+fn condition(
+    kind: ConditionKind,
+    status: ConditionStatus,
+    reason: &str,
+    message: &str,
+) -> Condition {
     let message = message.chars().take(MAX_MESSAGE).collect();
-    Condition { kind, status, reason: reason.to_owned(), message }
+    Condition {
+        kind,
+        status,
+        reason: reason.to_owned(),
+        message,
+    }
 }
 
 /// Adds a capital letter and a full stop. A field name at the start stays as it is.
 fn sentence(text: &str) -> String {
-    let field = text.split_once(':').is_some_and(|(field, _)| field.contains(['.', '[']));
+    let field = text
+        .split_once(':')
+        .is_some_and(|(field, _)| field.contains(['.', '[']));
     let mut chars = text.chars();
     let mut sentence: String = match chars.next() {
         Some(first) if !field => first.to_uppercase().chain(chars).collect(),

@@ -33,8 +33,16 @@ pub(super) fn import(
     let supported = |field: ImportField| !capabilities.import_lacks.contains(&field);
     let content = ImportContent {
         kind: merged.kind,
-        ports: merged.ports.iter().map(|merged| merged.port.clone()).collect(),
-        families: if supported(ImportField::IpFamilies) { families } else { Vec::new() },
+        ports: merged
+            .ports
+            .iter()
+            .map(|merged| merged.port.clone())
+            .collect(),
+        families: if supported(ImportField::IpFamilies) {
+            families
+        } else {
+            Vec::new()
+        },
         ips,
         session_affinity: merged.session_affinity,
         internal_traffic_policy: if supported(ImportField::InternalTrafficPolicy) {
@@ -62,10 +70,17 @@ pub(super) fn import(
 fn addresses(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> {
     let (vips, import) = (vips(service, input), service.import);
     // Without a forwarded port, there is no derived Service.
-    if import.ports.iter().all(|merged| merged.port.protocol == Protocol::Sctp) {
+    if import
+        .ports
+        .iter()
+        .all(|merged| merged.port.protocol == Protocol::Sctp)
+    {
         return vips;
     }
-    let (mode, has_affinity) = (input.plan.pod_access.mode, import.session_affinity.is_client_ip());
+    let (mode, has_affinity) = (
+        input.plan.pod_access.mode,
+        import.session_affinity.is_client_ip(),
+    );
     let access = input.access(service.id);
     // Readers of a ServiceImport expect its first addresses to stay.
     if access.cluster_ips.is_empty() && access.needs_client_address(has_affinity) {
@@ -75,24 +90,44 @@ fn addresses(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> {
 }
 
 pub(super) fn vips(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> {
-    service.vip.map(|vip| in_families(&input.plan.vip_view.addresses(vip), input)).unwrap_or_default()
+    service
+        .vip
+        .map(|vip| in_families(&input.plan.vip_view.addresses(vip), input))
+        .unwrap_or_default()
 }
 
 /// One address for each IP family of this cluster, the preferred one first, as `ips` and `ipFamilies` correspond (KEP-1645).
 fn in_families(addresses: &[IpAddr], input: &Input) -> Vec<IpAddr> {
-    let of = |family: &IpFamily| addresses.iter().copied().find(|address| IpFamily::of(*address) == *family);
+    let of = |family: &IpFamily| {
+        addresses
+            .iter()
+            .copied()
+            .find(|address| IpFamily::of(*address) == *family)
+    };
     input.families.iter().filter_map(of).collect()
 }
 
 /// The IP families of the exporters whose service type won. If no exporter names its families, those of the endpoints;
 /// if there are no endpoints either, all families of this cluster.
 fn headless_families(service: &ImportedService<'_>, input: &Input) -> Vec<IpFamily> {
-    let exporters = || service.import.clusters.iter().filter_map(|cluster| service.exporter(cluster));
-    let named = |family: &IpFamily| exporters().any(|exporter| exporter.ip_families.contains(family));
-    let served = |family: &IpFamily| {
-        exporters().any(|e| e.endpoints.iter().any(|endpoint| IpFamily::of(endpoint.address) == *family))
+    let exporters = || {
+        service
+            .import
+            .clusters
+            .iter()
+            .filter_map(|cluster| service.exporter(cluster))
     };
-    let filter = |has: &dyn Fn(&IpFamily) -> bool| input.families.iter().copied().filter(has).collect();
+    let named =
+        |family: &IpFamily| exporters().any(|exporter| exporter.ip_families.contains(family));
+    let served = |family: &IpFamily| {
+        exporters().any(|e| {
+            e.endpoints
+                .iter()
+                .any(|endpoint| IpFamily::of(endpoint.address) == *family)
+        })
+    };
+    let filter =
+        |has: &dyn Fn(&IpFamily) -> bool| input.families.iter().copied().filter(has).collect();
     if exporters().any(|exporter| !exporter.ip_families.is_empty()) {
         filter(&named)
     } else if exporters().any(|exporter| !exporter.endpoints.is_empty()) {
@@ -107,9 +142,17 @@ fn headless_families(service: &ImportedService<'_>, input: &Input) -> Vec<IpFami
 fn ready(service: &ImportedService<'_>, input: &Input, families: &[IpFamily]) -> Condition {
     let needs_address = service.import.kind == ExportKind::ClusterSetIp && families.is_empty();
     let (status, reason, message) = if needs_address && service.vip.is_none() {
-        (ConditionStatus::False, "Pending", "The federation has not assigned a VIP yet. ")
+        (
+            ConditionStatus::False,
+            "Pending",
+            "The federation has not assigned a VIP yet. ",
+        )
     } else if needs_address && !vips(service, input).is_empty() {
-        (ConditionStatus::False, "Pending", "The derived Service has no cluster IP yet. ")
+        (
+            ConditionStatus::False,
+            "Pending",
+            "The derived Service has no cluster IP yet. ",
+        )
     } else if families.is_empty() {
         let message = "The service has no address in an IP family of this cluster. ";
         (ConditionStatus::False, "IPFamilyNotSupported", message)
@@ -120,7 +163,10 @@ fn ready(service: &ImportedService<'_>, input: &Input, families: &[IpFamily]) ->
         kind: ConditionKind::Ready,
         status,
         reason: reason.to_owned(),
-        message: format!("{message}Exported by {}.", list_exporters(&service.import.exporters)),
+        message: format!(
+            "{message}Exported by {}.",
+            list_exporters(&service.import.exporters)
+        ),
     }
 }
 
@@ -131,5 +177,9 @@ fn list_exporters(clusters: &[ClusterId]) -> String {
     let more = names.len().saturating_sub(MAX_LISTED_EXPORTERS);
     names.truncate(MAX_LISTED_EXPORTERS);
     let listed = names.join(", ");
-    if more > 0 { format!("{listed} and {more} more") } else { listed }
+    if more > 0 {
+        format!("{listed} and {more} more")
+    } else {
+        listed
+    }
 }

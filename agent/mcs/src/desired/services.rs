@@ -24,12 +24,29 @@ impl<'a> ImportedService<'a> {
 
 /// All services with an export that this cluster may see, by name. An own export that was not checked yet is included
 /// while its ServiceExport exists.
-pub(super) fn services<'a>(input: &'a Input, observed: &ObservedObjects) -> Vec<ImportedService<'a>> {
-    let is_exported = |id: &ServiceId| observed.exports.get(id).is_some_and(|export| !export.deleting);
+pub(super) fn services<'a>(
+    input: &'a Input,
+    observed: &ObservedObjects,
+) -> Vec<ImportedService<'a>> {
+    let is_exported = |id: &ServiceId| {
+        observed
+            .exports
+            .get(id)
+            .is_some_and(|export| !export.deleting)
+    };
     let services = input.catalog.services.iter().filter_map(|(id, service)| {
-        let with_unchecked = if is_exported(id) { service.merged_with_unchecked.as_ref() } else { None };
+        let with_unchecked = if is_exported(id) {
+            service.merged_with_unchecked.as_ref()
+        } else {
+            None
+        };
         let merged: &MergedService = with_unchecked.or(service.merged.as_ref())?;
-        Some(ImportedService { id, vip: service.vip.as_ref(), import: &merged.import, merged })
+        Some(ImportedService {
+            id,
+            vip: service.vip.as_ref(),
+            import: &merged.import,
+            merged,
+        })
     });
     services.collect()
 }

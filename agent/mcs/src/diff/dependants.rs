@@ -17,14 +17,18 @@ pub(super) fn actions(
     deletions: &mut Vec<Action>,
 ) {
     for (name, service) in &desired.derived {
-        let Some(owner) = super::import_owner(&service.import, observed) else { continue };
+        let Some(owner) = super::import_owner(&service.import, observed) else {
+            continue;
+        };
         match replaced(name, service, observed) {
             Some(deletion) => deletions.push(deletion),
             None => derived_actions(name, service, owner, desired.confirmed, observed, actions),
         }
     }
     for (name, slice) in &desired.slices {
-        let Some(owner) = super::import_owner(&slice.import, observed) else { continue };
+        let Some(owner) = super::import_owner(&slice.import, observed) else {
+            continue;
+        };
         let existing = observed.slices.get(name);
         let content = match desired.confirmed {
             true => Cow::Borrowed(&slice.content),
@@ -36,29 +40,58 @@ pub(super) fn actions(
             existing.content.as_ref() != Some(&*content) || !owner.owns(existing)
         }) {
             let (name, owner, content) = (name.clone(), owner.to_owner(), content.into_owned());
-            actions.push(Action::ApplySlice { name, owner, content });
+            actions.push(Action::ApplySlice {
+                name,
+                owner,
+                content,
+            });
         }
     }
 }
 
 fn is_direct(name: &ObjectName, slice: &SliceContent, desired: &DesiredObjects) -> bool {
-    let SliceRole::Derived { service } = &slice.role else { return false };
+    let SliceRole::Derived { service } = &slice.role else {
+        return false;
+    };
     desired
         .derived
-        .get(&ObjectName { name: service.clone(), ..name.clone() })
+        .get(&ObjectName {
+            name: service.clone(),
+            ..name.clone()
+        })
         .is_some_and(|service| service.is_direct)
 }
 
 /// Before the catalog is confirmed: the deletion of slices with local pods that are no longer desired.
-pub(super) fn obsolete_pods(desired: &DesiredObjects, observed: &ObservedObjects, actions: &mut Vec<Action>) {
-    for (name, slice) in observed.slices.iter().filter(|(name, _)| !desired.slices.contains_key(*name)) {
-        let Some(SliceContent { role: SliceRole::Direct { service }, .. }) = &slice.content else { continue };
-        let service = desired.derived.get(&ObjectName { name: service.clone(), ..name.clone() });
+pub(super) fn obsolete_pods(
+    desired: &DesiredObjects,
+    observed: &ObservedObjects,
+    actions: &mut Vec<Action>,
+) {
+    for (name, slice) in observed
+        .slices
+        .iter()
+        .filter(|(name, _)| !desired.slices.contains_key(*name))
+    {
+        let Some(SliceContent {
+            role: SliceRole::Direct { service },
+            ..
+        }) = &slice.content
+        else {
+            continue;
+        };
+        let service = desired.derived.get(&ObjectName {
+            name: service.clone(),
+            ..name.clone()
+        });
         if slice.managed
             && !slice.deleting
             && service.is_some_and(|service| service.kind != DerivedKind::Headless)
         {
-            actions.push(Action::Delete { object: Object::Slice(name.clone()), uid: slice.uid.clone() });
+            actions.push(Action::Delete {
+                object: Object::Slice(name.clone()),
+                uid: slice.uid.clone(),
+            });
         }
     }
 }
@@ -68,11 +101,14 @@ fn unconfirmed_slice(
     desired: &SliceContent,
     existing: Option<&Arc<ObservedObject<SliceContent>>>,
 ) -> SliceContent {
-    let Some(current) = existing.and_then(|slice| slice.content.as_ref()) else { return desired.clone() };
+    let Some(current) = existing.and_then(|slice| slice.content.as_ref()) else {
+        return desired.clone();
+    };
     match (&desired.role, &current.role) {
-        (SliceRole::Derived { .. }, SliceRole::Derived { .. }) => {
-            SliceContent { endpoints: desired.endpoints.clone(), ..current.clone() }
-        }
+        (SliceRole::Derived { .. }, SliceRole::Derived { .. }) => SliceContent {
+            endpoints: desired.endpoints.clone(),
+            ..current.clone()
+        },
         (SliceRole::Mcs { .. }, _) => current.clone(),
         // The cluster knows its own pods without the federation.
         _ => desired.clone(),
@@ -80,10 +116,20 @@ fn unconfirmed_slice(
 }
 
 /// The deletion of a derived Service that server-side apply cannot correct. The next round creates it again.
-fn replaced(name: &ObjectName, desired: &DerivedContent, observed: &ObservedObjects) -> Option<Action> {
-    let existing = observed.derived.get(name).filter(|service| service.managed && !service.deleting)?;
+fn replaced(
+    name: &ObjectName,
+    desired: &DerivedContent,
+    observed: &ObservedObjects,
+) -> Option<Action> {
+    let existing = observed
+        .derived
+        .get(name)
+        .filter(|service| service.managed && !service.deleting)?;
     let object = Object::Derived(name.clone());
-    is_uncorrectable(desired, existing).then(|| Action::Delete { object, uid: existing.uid.clone() })
+    is_uncorrectable(desired, existing).then(|| Action::Delete {
+        object,
+        uid: existing.uid.clone(),
+    })
 }
 
 fn derived_actions(
@@ -95,34 +141,64 @@ fn derived_actions(
     actions: &mut Vec<Action>,
 ) {
     let existing = observed.derived.get(name);
-    let apply = |content| Action::ApplyDerived { name: name.clone(), owner: owner.to_owner(), content };
+    let apply = |content| Action::ApplyDerived {
+        name: name.clone(),
+        owner: owner.to_owner(),
+        content,
+    };
     let current = existing.and_then(|existing| existing.content.as_ref());
     if super::must_write(existing, observed, may_change, |existing| {
         spec_differs(desired, existing) || !owner.owns(existing)
     }) {
         actions.push(apply(desired.clone()));
     } else if let Some(current) = current
-        && super::must_write(existing, observed, true, |_| current.is_direct != desired.is_direct)
+        && super::must_write(existing, observed, true, |_| {
+            current.is_direct != desired.is_direct
+        })
     {
         // The cluster knows its NetworkPolicies without the federation.
-        actions.push(apply(DerivedContent { is_direct: desired.is_direct, ..current.clone() }));
+        actions.push(apply(DerivedContent {
+            is_direct: desired.is_direct,
+            ..current.clone()
+        }));
     }
     // Only an existing Service of type LoadBalancer can have VIPs in its status.
-    let Some(existing) = existing.filter(|service| service.managed && !service.deleting) else { return };
-    let balancer = existing.content.as_ref().filter(|current| current.kind == DerivedKind::LoadBalancer);
+    let Some(existing) = existing.filter(|service| service.managed && !service.deleting) else {
+        return;
+    };
+    let balancer = existing
+        .content
+        .as_ref()
+        .filter(|current| current.kind == DerivedKind::LoadBalancer);
     let vips = balancer.map(|current| &current.vips);
     if desired.kind == DerivedKind::LoadBalancer
         && vips.is_some_and(|vips| (may_change || vips.is_empty()) && *vips != desired.vips)
     {
-        actions.push(Action::ApplyDerivedStatus { name: name.clone(), content: desired.clone() });
+        actions.push(Action::ApplyDerivedStatus {
+            name: name.clone(),
+            content: desired.clone(),
+        });
     }
 }
 
 fn spec_differs(desired: &DerivedContent, existing: &ObservedObject<DerivedContent>) -> bool {
     let same = |current: &DerivedContent| {
-        let DerivedContent { import, kind, ports, is_direct, session_affinity, selector, vips: _ } = current;
+        let DerivedContent {
+            import,
+            kind,
+            ports,
+            is_direct,
+            session_affinity,
+            selector,
+            vips: _,
+        } = current;
         (import, kind, ports, is_direct)
-            == (&desired.import, &desired.kind, &desired.ports, &desired.is_direct)
+            == (
+                &desired.import,
+                &desired.kind,
+                &desired.ports,
+                &desired.is_direct,
+            )
             && *session_affinity == desired.session_affinity
             && !selector
     };
@@ -132,13 +208,17 @@ fn spec_differs(desired: &DerivedContent, existing: &ObservedObject<DerivedConte
 /// Whether another field manager added a selector or a port, which server-side apply does not remove. Ports that this
 /// controller applied before are removed by the next apply. A Service also cannot gain or lose its cluster IP.
 fn is_uncorrectable(desired: &DerivedContent, existing: &ObservedObject<DerivedContent>) -> bool {
-    let Some(current) = &existing.content else { return false };
+    let Some(current) = &existing.content else {
+        return false;
+    };
     if (current.kind == DerivedKind::Headless) != (desired.kind == DerivedKind::Headless) {
         return true;
     }
     let key = |port: &federation_model::ServicePort| (port.port, port.protocol);
-    let extra_port =
-        current.ports.iter().any(|port| !desired.ports.iter().any(|other| key(other) == key(port)));
+    let extra_port = current
+        .ports
+        .iter()
+        .any(|port| !desired.ports.iter().any(|other| key(other) == key(port)));
     (current.selector || extra_port)
         && existing.applied_hash.as_deref() == Some(render::derived_hash(desired).as_str())
 }

@@ -8,25 +8,43 @@ use crate::desired::DesiredObjects;
 use crate::observed::{ObservedImport, ObservedObject, ObservedObjects};
 use crate::render;
 
-pub(super) fn actions(desired: &DesiredObjects, observed: &ObservedObjects, actions: &mut Vec<Action>) {
+pub(super) fn actions(
+    desired: &DesiredObjects,
+    observed: &ObservedObjects,
+    actions: &mut Vec<Action>,
+) {
     for (id, import) in &desired.imports {
         let existing = observed.imports.get(id);
         if super::must_write(existing, observed, desired.confirmed, |existing| {
             content_differs(&import.content, existing)
         }) {
-            actions.push(Action::ApplyImport { id: id.clone(), content: import.content.clone() });
+            actions.push(Action::ApplyImport {
+                id: id.clone(),
+                content: import.content.clone(),
+            });
         }
         // The status can be written once the import exists.
-        let Some(existing) = existing.filter(|import| import.managed && !import.deleting) else { continue };
-        let has_status = existing.content.as_ref().is_some_and(|import| import.status.is_some());
+        let Some(existing) = existing.filter(|import| import.managed && !import.deleting) else {
+            continue;
+        };
+        let has_status = existing
+            .content
+            .as_ref()
+            .is_some_and(|import| import.status.is_some());
         if (desired.confirmed || !has_status) && status_differs(&import.status, existing) {
-            actions.push(Action::ApplyImportStatus { id: id.clone(), status: import.status.clone() });
+            actions.push(Action::ApplyImportStatus {
+                id: id.clone(),
+                status: import.status.clone(),
+            });
         }
     }
 }
 
 fn content_differs(desired: &ImportContent, existing: &ObservedObject<ObservedImport>) -> bool {
-    let current = existing.content.as_ref().and_then(|import| import.spec.as_ref());
+    let current = existing
+        .content
+        .as_ref()
+        .and_then(|import| import.spec.as_ref());
     let Some(current) = current else { return true };
     let same_spec = desired.kind == current.kind
         && desired.ports == current.ports
@@ -42,22 +60,28 @@ fn content_differs(desired: &ImportContent, existing: &ObservedObject<ObservedIm
         return false;
     }
     // If the last applied content is the desired one, additional labels and annotations are from other field managers.
-    let has_all =
-        contains(&current.labels, &desired.labels) && contains(&current.annotations, &desired.annotations);
+    let has_all = contains(&current.labels, &desired.labels)
+        && contains(&current.annotations, &desired.annotations);
     !(has_all && existing.applied_hash.as_deref() == Some(render::import_hash(desired).as_str()))
 }
 
 fn contains(all: &BTreeMap<String, String>, entries: &BTreeMap<String, String>) -> bool {
-    entries.iter().all(|(key, value)| all.get(key) == Some(value))
+    entries
+        .iter()
+        .all(|(key, value)| all.get(key) == Some(value))
 }
 
 /// Additional clusters in the status may be from other field managers. Whether this controller must remove one shows in
 /// the message of `Ready`, which names the exporters.
 fn status_differs(desired: &ImportStatus, existing: &ObservedObject<ObservedImport>) -> bool {
-    let current = existing.content.as_ref().and_then(|import| import.status.as_ref());
+    let current = existing
+        .content
+        .as_ref()
+        .and_then(|import| import.status.as_ref());
     let Some(current) = current else { return true };
     desired.ready != current.status.ready
         || current.observed_generation != Some(existing.generation)
-        || (desired.slices_present.is_some() && desired.slices_present != current.status.slices_present)
+        || (desired.slices_present.is_some()
+            && desired.slices_present != current.status.slices_present)
         || !desired.clusters.is_subset(&current.status.clusters)
 }

@@ -13,20 +13,29 @@ use crate::action::{Action, Object};
 use crate::desired::DesiredObjects;
 use crate::observed::{ObservedObject, ObservedObjects};
 
-pub(super) fn actions(desired: &DesiredObjects, observed: &ObservedObjects, actions: &mut Vec<Action>) {
+pub(super) fn actions(
+    desired: &DesiredObjects,
+    observed: &ObservedObjects,
+    actions: &mut Vec<Action>,
+) {
     let active = |namespace: &Namespace| observed.namespaces.contains(namespace);
     if observed.capabilities.imports.is_some() {
-        let imports = obsolete(&observed.imports, &desired.imports).filter(|(id, _)| active(&id.namespace));
+        let imports =
+            obsolete(&observed.imports, &desired.imports).filter(|(id, _)| active(&id.namespace));
         actions.extend(imports.map(|(id, import)| delete(Object::Import(id.clone()), import)));
-        let slices = obsolete(&observed.slices, &desired.slices).filter(|(name, _)| active(&name.namespace));
+        let slices =
+            obsolete(&observed.slices, &desired.slices).filter(|(name, _)| active(&name.namespace));
         actions.extend(slices.map(|(name, slice)| delete(Object::Slice(name.clone()), slice)));
-        let derived =
-            obsolete(&observed.derived, &desired.derived).filter(|(name, _)| active(&name.namespace));
-        actions.extend(derived.map(|(name, service)| delete(Object::Derived(name.clone()), service)));
+        let derived = obsolete(&observed.derived, &desired.derived)
+            .filter(|(name, _)| active(&name.namespace));
+        actions
+            .extend(derived.map(|(name, service)| delete(Object::Derived(name.clone()), service)));
     }
     if observed.capabilities.properties {
         let properties = obsolete(&observed.properties, &desired.properties);
-        actions.extend(properties.map(|(name, property)| delete(Object::Property(name.clone()), property)));
+        actions.extend(
+            properties.map(|(name, property)| delete(Object::Property(name.clone()), property)),
+        );
     }
 }
 
@@ -34,9 +43,14 @@ fn obsolete<'a, K: Ord, T, D>(
     observed: &'a BTreeMap<K, Arc<ObservedObject<T>>>,
     desired: &'a BTreeMap<K, D>,
 ) -> impl Iterator<Item = (&'a K, &'a Arc<ObservedObject<T>>)> {
-    observed.iter().filter(|(key, object)| object.managed && !object.deleting && !desired.contains_key(*key))
+    observed
+        .iter()
+        .filter(|(key, object)| object.managed && !object.deleting && !desired.contains_key(*key))
 }
 
 fn delete<T>(object: Object, existing: &ObservedObject<T>) -> Action {
-    Action::Delete { object, uid: existing.uid.clone() }
+    Action::Delete {
+        object,
+        uid: existing.uid.clone(),
+    }
 }

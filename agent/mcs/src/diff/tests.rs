@@ -35,7 +35,9 @@ fn next_actions(input: &Input, api: &Store) -> Vec<String> {
         Action::Delete { object, .. } => format!("delete {object}"),
         Action::ApplyImportStatus { id, .. } => format!("status ServiceImport {id}"),
         Action::ApplyExportStatus { id, .. } => format!("status ServiceExport {id}"),
-        Action::ApplyDerivedStatus { name, .. } => format!("status Service {}/{}", name.namespace, name.name),
+        Action::ApplyDerivedStatus { name, .. } => {
+            format!("status Service {}/{}", name.namespace, name.name)
+        }
         other => other.object().to_string(),
     };
     actions.iter().map(describe).collect()
@@ -61,26 +63,67 @@ fn manual_changes_are_reverted() {
             |import| import["spec"]["type"] = json!("Headless"),
             &[IMPORT, "status ServiceImport demo/echo"],
         ),
-        (IMPORT, |import| import["spec"]["fromTheFuture"] = json!(1), &["status ServiceImport demo/echo"]),
-        (IMPORT, |import| import["metadata"]["labels"]["team"] = json!("b"), &[IMPORT]),
-        (IMPORT, |import| import["metadata"]["annotations"] = json!({}), &[]),
-        (IMPORT, |import| import["status"]["clusters"] = json!([]), &["status ServiceImport demo/echo"]),
-        (IMPORT, |import| import["status"] = json!(null), &["status ServiceImport demo/echo"]),
-        // Labels, conditions and clusters of other field managers are kept.
-        (IMPORT, |import| import["metadata"]["labels"]["theirs"] = json!("x"), &[]),
         (
             IMPORT,
-            |import| import["status"]["clusters"].as_array_mut().unwrap().push(json!({"cluster": "theirs"})),
+            |import| import["spec"]["fromTheFuture"] = json!(1),
+            &["status ServiceImport demo/echo"],
+        ),
+        (
+            IMPORT,
+            |import| import["metadata"]["labels"]["team"] = json!("b"),
+            &[IMPORT],
+        ),
+        (
+            IMPORT,
+            |import| import["metadata"]["annotations"] = json!({}),
             &[],
         ),
-        (DERIVED, |service| service["spec"]["loadBalancerClass"] = json!("other"), &[DERIVED]),
+        (
+            IMPORT,
+            |import| import["status"]["clusters"] = json!([]),
+            &["status ServiceImport demo/echo"],
+        ),
+        (
+            IMPORT,
+            |import| import["status"] = json!(null),
+            &["status ServiceImport demo/echo"],
+        ),
+        // Labels, conditions and clusters of other field managers are kept.
+        (
+            IMPORT,
+            |import| import["metadata"]["labels"]["theirs"] = json!("x"),
+            &[],
+        ),
+        (
+            IMPORT,
+            |import| {
+                import["status"]["clusters"]
+                    .as_array_mut()
+                    .unwrap()
+                    .push(json!({"cluster": "theirs"}))
+            },
+            &[],
+        ),
+        (
+            DERIVED,
+            |service| service["spec"]["loadBalancerClass"] = json!("other"),
+            &[DERIVED],
+        ),
         (
             DERIVED,
             |service| service["status"]["loadBalancer"] = json!({}),
             &["status Service demo/isthmus-2soqq2mch7"],
         ),
-        (DERIVED_SLICE, |slice| slice["endpoints"] = json!([]), &[DERIVED_SLICE]),
-        (DERIVED_SLICE, |slice| slice["metadata"]["ownerReferences"] = json!([]), &[DERIVED_SLICE]),
+        (
+            DERIVED_SLICE,
+            |slice| slice["endpoints"] = json!([]),
+            &[DERIVED_SLICE],
+        ),
+        (
+            DERIVED_SLICE,
+            |slice| slice["metadata"]["ownerReferences"] = json!([]),
+            &[DERIVED_SLICE],
+        ),
         (
             "ServiceExport demo/echo",
             |export| export["status"] = json!({}),
@@ -103,7 +146,10 @@ fn derived_service_is_recreated_if_apply_cannot_correct_it() {
             "ports",
             json!([{"name": "p80", "port": 80, "protocol": "TCP"}, {"name": "x", "port": 9, "protocol": "TCP"}]),
         ),
-        ("ports", json!([{"name": "p80", "port": 81, "protocol": "TCP"}])),
+        (
+            "ports",
+            json!([{"name": "p80", "port": 81, "protocol": "TCP"}]),
+        ),
     ] {
         let (input, mut api) = reconciled();
         let uid = api.get(DERIVED).unwrap()["metadata"]["uid"].clone();
@@ -117,13 +163,21 @@ fn derived_service_is_recreated_if_apply_cannot_correct_it() {
     let (input, _) = setup(&ECHO.replace("http:80/TCP", "web:8080/TCP"));
     assert!(!next_actions(&input, &api).contains(&format!("delete {DERIVED}")));
     api.reconcile(&input);
-    assert_eq!(api.get(DERIVED).unwrap()["spec"]["ports"].as_array().unwrap().len(), 1);
+    assert_eq!(
+        api.get(DERIVED).unwrap()["spec"]["ports"]
+            .as_array()
+            .unwrap()
+            .len(),
+        1
+    );
 }
 
 #[test]
 fn traffic_distribution_of_other_managers_is_removed() {
     let (input, mut api) = reconciled();
-    api.edit(IMPORT, |import| import["spec"]["trafficDistribution"] = json!("Theirs"));
+    api.edit(IMPORT, |import| {
+        import["spec"]["trafficDistribution"] = json!("Theirs")
+    });
     api.reconcile(&input);
     assert_eq!(api.get(IMPORT).unwrap()["spec"]["trafficDistribution"], "");
 }
@@ -131,12 +185,17 @@ fn traffic_distribution_of_other_managers_is_removed() {
 #[test]
 fn obsolete_label_is_removed_and_others_are_kept() {
     let (_, mut api) = reconciled();
-    api.edit(IMPORT, |import| import["metadata"]["labels"]["theirs"] = json!("x"));
+    api.edit(IMPORT, |import| {
+        import["metadata"]["labels"]["theirs"] = json!("x")
+    });
     let (input, _) = setup(&ECHO.replace("labels: {team: a}", "labels: {}"));
     assert_eq!(next_actions(&input, &api), [IMPORT]);
     api.reconcile(&input);
     let labels = &api.get(IMPORT).unwrap()["metadata"]["labels"];
-    assert_eq!((labels["team"].is_null(), labels["theirs"].as_str()), (true, Some("x")));
+    assert_eq!(
+        (labels["team"].is_null(), labels["theirs"].as_str()),
+        (true, Some("x"))
+    );
 }
 
 #[test]
@@ -150,8 +209,14 @@ fn unmanaged_import_is_not_written_and_owns_nothing() {
     let id = "demo/echo".parse().unwrap();
     assert_eq!(unmanaged_objects(&desired, &observed), [Object::Import(id)]);
     let next = next_actions(&input, &api);
-    assert!(next.len() == 4 && next.iter().all(|action| action.starts_with("delete ")), "{next:?}");
-    assert!(!next.iter().any(|action| action.contains("ServiceImport")), "{next:?}");
+    assert!(
+        next.len() == 4 && next.iter().all(|action| action.starts_with("delete ")),
+        "{next:?}"
+    );
+    assert!(
+        !next.iter().any(|action| action.contains("ServiceImport")),
+        "{next:?}"
+    );
 }
 
 #[test]
@@ -161,8 +226,10 @@ fn actions_start_with_imports_and_end_with_deletions() {
         "---\nkind: Namespace",
         "- {cluster: west, service: demo/new, ports: ['x:1/TCP']}\n---\nkind: Namespace",
     );
-    let (mut input, _) =
-        setup(&more.replace("cluster: west, service: demo/echo, age: 2", "cluster: west, service: demo/old"));
+    let (mut input, _) = setup(&more.replace(
+        "cluster: west, service: demo/echo, age: 2",
+        "cluster: west, service: demo/old",
+    ));
     input.gateways.insert("10.9.0.2".parse().unwrap());
     let rank = |action: &String| match action.as_str() {
         text if text.starts_with("delete") => 3,
@@ -171,7 +238,10 @@ fn actions_start_with_imports_and_end_with_deletions() {
         _ => 1,
     };
     let order: Vec<_> = next_actions(&input, &api).iter().map(rank).collect();
-    assert!(order.is_sorted() && order.contains(&0) && order.contains(&1) && order.contains(&3), "{order:?}");
+    assert!(
+        order.is_sorted() && order.contains(&0) && order.contains(&1) && order.contains(&3),
+        "{order:?}"
+    );
 }
 
 #[test]
@@ -180,7 +250,10 @@ fn import_is_deleted_with_its_last_export() {
     let west = "- {cluster: west, service: demo/echo, age: 2, ports: ['http:80/TCP'], labels: {team: a}}\n";
     let (input, _) = setup(&ECHO.replace(west, ""));
     let first = next_actions(&input, &api);
-    assert!(first.contains(&"delete EndpointSlice demo/echo-west-baw32vjkwu-v4".to_owned()), "{first:?}");
+    assert!(
+        first.contains(&"delete EndpointSlice demo/echo-west-baw32vjkwu-v4".to_owned()),
+        "{first:?}"
+    );
     api.reconcile(&input);
     api.delete("ServiceExport demo/echo");
     let (input, _) = setup("kind: Federation\nexports: []");
@@ -189,7 +262,11 @@ fn import_is_deleted_with_its_last_export() {
     let left: Vec<&String> = api.objects.keys().collect();
     assert_eq!(
         left,
-        ["ClusterProperty cluster.clusterset.k8s.io", "ClusterProperty clusterset.k8s.io", "Namespace demo"]
+        [
+            "ClusterProperty cluster.clusterset.k8s.io",
+            "ClusterProperty clusterset.k8s.io",
+            "Namespace demo"
+        ]
     );
 }
 
@@ -221,9 +298,17 @@ fn nothing_is_deleted_without_complete_information() {
 #[test]
 fn deleted_import_is_recreated_after_it_is_gone() {
     let (input, mut api) = reconciled();
-    api.edit(IMPORT, |import| import["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"));
-    api.edit(DERIVED, |service| service["spec"]["type"] = json!("ClusterIP"));
-    assert_eq!(next_actions(&input, &api), [] as [&str; 0], "objects that it owns are not written either");
+    api.edit(IMPORT, |import| {
+        import["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z")
+    });
+    api.edit(DERIVED, |service| {
+        service["spec"]["type"] = json!("ClusterIP")
+    });
+    assert_eq!(
+        next_actions(&input, &api),
+        [] as [&str; 0],
+        "objects that it owns are not written either"
+    );
     api.delete(IMPORT);
     api.reconcile(&input);
     assert!(api.get(DERIVED).is_some());
@@ -243,10 +328,14 @@ fn cached_catalog_changes_only_the_gateways_of_existing_objects() {
     }
     let (before, _) = setup(&ECHO.replace("kind: Federation", "kind: Federation\ncached: true"));
     assert_eq!(next_actions(&before, &api), [] as [&str; 0]);
-    let moved = Input { gateways: ["10.9.0.7".parse().unwrap()].into(), ..before };
+    let moved = Input {
+        gateways: ["10.9.0.7".parse().unwrap()].into(),
+        ..before
+    };
     assert_eq!(next_actions(&moved, &api), [DERIVED_SLICE]);
     // Missing objects are created.
-    let (input, mut empty) = setup(&ECHO.replace("kind: Federation", "kind: Federation\ncached: true"));
+    let (input, mut empty) =
+        setup(&ECHO.replace("kind: Federation", "kind: Federation\ncached: true"));
     assert!(empty.reconcile(&input) > 0);
     assert!(next_actions(&input, &empty).is_empty());
 }

@@ -18,7 +18,9 @@ pub struct PortRange {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidPortRange {
     /// It is not two port numbers with a `-`.
-    #[error("not a port range; write it as first-last, such as 16000-24999, with ports from 1 to 65535")]
+    #[error(
+        "not a port range; write it as first-last, such as 16000-24999, with ports from 1 to 65535"
+    )]
     Form,
     /// The last port is lower than the first.
     #[error("the last port, {last}, is lower than the first, {first}")]
@@ -33,7 +35,11 @@ pub enum InvalidPortRange {
 impl PortRange {
     /// The range from `first` to `last`, inclusive.
     pub fn new(first: NonZeroU16, last: NonZeroU16) -> Result<Self, InvalidPortRange> {
-        if last < first { Err(InvalidPortRange::Backwards { first, last }) } else { Ok(Self { first, last }) }
+        if last < first {
+            Err(InvalidPortRange::Backwards { first, last })
+        } else {
+            Ok(Self { first, last })
+        }
     }
 
     /// Whether `port` is in the range.
@@ -52,7 +58,9 @@ impl PortRange {
         let (first, last) = (self.first.get(), self.last.get());
         let len = u64::from(last - first) + 1;
         let start = first.saturating_add(u16::try_from(start % len).unwrap_or_default());
-        (start..=last).chain(first..start).filter_map(NonZeroU16::new)
+        (start..=last)
+            .chain(first..start)
+            .filter_map(NonZeroU16::new)
     }
 }
 
@@ -61,7 +69,10 @@ impl Default for PortRange {
     fn default() -> Self {
         const FIRST: NonZeroU16 = NonZeroU16::new(16_000).expect("not zero");
         const LAST: NonZeroU16 = NonZeroU16::new(24_999).expect("not zero");
-        Self { first: FIRST, last: LAST }
+        Self {
+            first: FIRST,
+            last: LAST,
+        }
     }
 }
 
@@ -75,7 +86,11 @@ impl FromStr for PortRange {
     type Err = InvalidPortRange;
     fn from_str(text: &str) -> Result<Self, InvalidPortRange> {
         let (first, last) = text.split_once('-').ok_or(InvalidPortRange::Form)?;
-        let port = |text: &str| text.trim().parse::<NonZeroU16>().map_err(|_| InvalidPortRange::Form);
+        let port = |text: &str| {
+            text.trim()
+                .parse::<NonZeroU16>()
+                .map_err(|_| InvalidPortRange::Form)
+        };
         Self::new(port(first)?, port(last)?)
     }
 }

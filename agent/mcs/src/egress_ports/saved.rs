@@ -36,7 +36,10 @@ impl TryFrom<Raw> for SavedPorts {
     type Error = InvalidSavedPorts;
     fn try_from(raw: Raw) -> Result<Self, InvalidSavedPorts> {
         match raw.version {
-            VERSION => Ok(Self { version: VERSION, ports: raw.ports }),
+            VERSION => Ok(Self {
+                version: VERSION,
+                ports: raw.ports,
+            }),
             other => Err(InvalidSavedPorts::Version(other)),
         }
     }
@@ -44,7 +47,10 @@ impl TryFrom<Raw> for SavedPorts {
 
 impl SavedPorts {
     pub(super) fn new(ports: &BTreeMap<ServicePortId, NonZeroU16>) -> Self {
-        Self { version: VERSION, ports: ports.clone() }
+        Self {
+            version: VERSION,
+            ports: ports.clone(),
+        }
     }
 
     pub(super) fn into_ports(self) -> BTreeMap<ServicePortId, NonZeroU16> {

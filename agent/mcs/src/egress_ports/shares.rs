@@ -36,15 +36,29 @@ pub(super) fn excess(
     // The smallest exporter owns a port. So a cluster cannot harm a service by exporting it too, or by adding ports to it.
     let owner = |id: &ServicePortId| {
         let exporters = view.exports.get(&id.service)?.iter();
-        let with_port = exporters.filter(|(_, export)| export.ports.iter().any(|port| port.port == id.port));
-        with_port.map(|(cluster, _)| cluster).min_by_key(|cluster| exported.get(cluster))
+        let with_port =
+            exporters.filter(|(_, export)| export.ports.iter().any(|port| port.port == id.port));
+        with_port
+            .map(|(cluster, _)| cluster)
+            .min_by_key(|cluster| exported.get(cluster))
     };
-    let claim = |id| Claim { turn: 0, is_new: !assigned.contains_key(id), id, cluster: owner(id) };
+    let claim = |id| Claim {
+        turn: 0,
+        is_new: !assigned.contains_key(id),
+        id,
+        cluster: owner(id),
+    };
     let mut claims: Vec<Claim<'_>> = wanted.iter().map(claim).collect();
     claims.sort_unstable();
-    take_turns(&mut claims, |claim| (claim.cluster, &claim.id.service.namespace));
+    take_turns(&mut claims, |claim| {
+        (claim.cluster, &claim.id.service.namespace)
+    });
     take_turns(&mut claims, |claim| claim.cluster);
-    claims.into_iter().skip(capacity).map(|claim| claim.id.clone()).collect()
+    claims
+        .into_iter()
+        .skip(capacity)
+        .map(|claim| claim.id.clone())
+        .collect()
 }
 
 /// Sorts the claims round-robin by their owner, and keeps the order of each owner's claims.

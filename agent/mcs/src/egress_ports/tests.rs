@@ -12,7 +12,9 @@ fn range(text: &str) -> PortRange {
 }
 
 fn service_ports(count: usize) -> Vec<ServicePortId> {
-    (0..count).map(|number| id(&format!("demo/s{number}:80"))).collect()
+    (0..count)
+        .map(|number| id(&format!("demo/s{number}:80")))
+        .collect()
 }
 
 #[test]
@@ -39,10 +41,16 @@ fn port_stays_as_long_as_its_import() {
         ports.is_complete_for(&service_ports(3).into_iter().collect::<BTreeSet<_>>())
             && !ports.is_complete_for(&service_ports(2))
     );
-    assert!(Arc::ptr_eq(&before, &ports.ports()), "an unchanged assignment is not copied");
+    assert!(
+        Arc::ptr_eq(&before, &ports.ports()),
+        "an unchanged assignment is not copied"
+    );
 
     let kept = service_ports(3).split_off(1);
-    assert!(ports.assign(kept.iter().cloned().chain([id("demo/new:80")]), &FederationView::default()));
+    assert!(ports.assign(
+        kept.iter().cloned().chain([id("demo/new:80")]),
+        &FederationView::default()
+    ));
     for id in &kept {
         assert_eq!(ports.ports()[id], before[id]);
     }
@@ -54,7 +62,10 @@ fn most_ports_survive_loss_of_saved_file() {
     let mut one = EgressPorts::new(PortRange::default());
     one.assign(service_ports(300), &FederationView::default());
     let mut other = EgressPorts::new(PortRange::default());
-    other.assign(service_ports(300).split_off(100), &FederationView::default());
+    other.assign(
+        service_ports(300).split_off(100),
+        &FederationView::default(),
+    );
     let (one, other) = (one.ports(), other.ports());
     let same = other.iter().filter(|(id, port)| one[*id] == **port).count();
     assert!(same > 190, "only {same} of 200 are the same");
@@ -73,7 +84,10 @@ fn full_range_reports_unassigned_ports() {
          enlarge the range"
     );
     let before = ports.ports();
-    ports.assign(before.keys().take(1).cloned().chain([id("demo/late:80")]), &FederationView::default());
+    ports.assign(
+        before.keys().take(1).cloned().chain([id("demo/late:80")]),
+        &FederationView::default(),
+    );
     assert_eq!(ports.exhausted(), None, "a port was released");
     assert!(ports.ports().contains_key(&id("demo/late:80")));
 }
@@ -88,27 +102,55 @@ fn adopt_takes_free_ports_in_range_once() {
         (id("demo/c:80"), port(30_000)),
         (id("demo/a:80"), port(16_002)),
     ]);
-    assert_eq!(*ports.ports(), BTreeMap::from([(id("demo/a:80"), port(16_001))]));
-    ports.assign([id("demo/a:80"), id("demo/b:80")], &FederationView::default());
+    assert_eq!(
+        *ports.ports(),
+        BTreeMap::from([(id("demo/a:80"), port(16_001))])
+    );
+    ports.assign(
+        [id("demo/a:80"), id("demo/b:80")],
+        &FederationView::default(),
+    );
     assert_eq!(ports.ports()[&id("demo/a:80")], port(16_001));
 }
 
 #[test]
 fn saved_ports_are_restored_and_newer_versions_rejected() {
     let mut ports = EgressPorts::new(range("16000-16009"));
-    ports.assign([id("demo/a:80"), id("demo/b:443")], &FederationView::default());
+    ports.assign(
+        [id("demo/a:80"), id("demo/b:443")],
+        &FederationView::default(),
+    );
     let text = serde_json::to_string(&ports.save()).unwrap();
-    assert!(text.starts_with("{\"version\":1,\"ports\":{\"demo/a:80\":160"), "{text}");
+    assert!(
+        text.starts_with("{\"version\":1,\"ports\":{\"demo/a:80\":160"),
+        "{text}"
+    );
     let saved: SavedPorts = serde_json::from_str(&text).unwrap();
     let restored = EgressPorts::restore(range("16000-16009"), saved.clone());
     assert_eq!(restored.ports(), ports.ports());
-    assert!(EgressPorts::restore(range("17000-17009"), saved).ports().is_empty());
-    let later =
-        serde_json::from_str::<SavedPorts>(&text.replace("\"version\":1", "\"version\":2")).unwrap_err();
-    assert!(later.to_string().starts_with("unsupported version 2; this agent supports version 1"), "{later}");
+    assert!(
+        EgressPorts::restore(range("17000-17009"), saved)
+            .ports()
+            .is_empty()
+    );
+    let later = serde_json::from_str::<SavedPorts>(&text.replace("\"version\":1", "\"version\":2"))
+        .unwrap_err();
+    assert!(
+        later
+            .to_string()
+            .starts_with("unsupported version 2; this agent supports version 1"),
+        "{later}"
+    );
     let duplicate = r#"{"version":1,"ports":{"demo/a:80":16001,"demo/b:80":16001}}"#;
-    let restored = EgressPorts::restore(range("16000-16009"), serde_json::from_str(duplicate).unwrap());
-    assert_eq!(restored.ports().len(), 1, "two imports must not share a port");
+    let restored = EgressPorts::restore(
+        range("16000-16009"),
+        serde_json::from_str(duplicate).unwrap(),
+    );
+    assert_eq!(
+        restored.ports().len(),
+        1,
+        "two imports must not share a port"
+    );
 }
 
 #[test]
@@ -133,8 +175,18 @@ fn exported(exports: &[(&str, String, u16)]) -> (FederationView, BTreeSet<Servic
     for (cluster, service, count) in exports {
         let mut export = testing::export(cluster, service);
         let numbers = (1..=*count).filter_map(NonZeroU16::new);
-        export.ports = numbers.map(|port| ServicePort { port, ..export.ports[0].clone() }).collect();
-        wanted.extend(export.ports.iter().map(|port| id(&format!("{service}:{}", port.port))));
+        export.ports = numbers
+            .map(|port| ServicePort {
+                port,
+                ..export.ports[0].clone()
+            })
+            .collect();
+        wanted.extend(
+            export
+                .ports
+                .iter()
+                .map(|port| id(&format!("{service}:{}", port.port))),
+        );
         view.upsert(Item::Export(export.into()));
     }
     (view, wanted)
@@ -156,9 +208,15 @@ fn large_exporter_leaves_ports_to_other_clusters_and_namespaces() {
         exports.extend((0..40).map(|number| ("west", service(number), 128)));
         exports.push(("west", "shop/old".to_owned(), 128));
         assert_eq!(assign(&exports).len(), 100);
-        exports.extend([("east", "shop/new".to_owned(), 20), ("west", "team/new".to_owned(), 1)]);
+        exports.extend([
+            ("east", "shop/new".to_owned(), 20),
+            ("west", "team/new".to_owned(), 1),
+        ]);
         let last = assign(&exports);
-        assert!(first.iter().all(|(id, port)| last.get(id) == Some(port)), "no port of east moves");
+        assert!(
+            first.iter().all(|(id, port)| last.get(id) == Some(port)),
+            "no port of east moves"
+        );
         assert!((1..=20).all(|port| last.contains_key(&id(&format!("shop/new:{port}")))));
         assert!(last.contains_key(&id("team/new:1")));
     }

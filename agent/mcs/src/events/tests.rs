@@ -1,12 +1,26 @@
 use super::*;
 
 fn condition(kind: ConditionKind, status: ConditionStatus, reason: &str) -> Condition {
-    Condition { kind, status, reason: reason.to_owned(), message: "why".to_owned() }
+    Condition {
+        kind,
+        status,
+        reason: reason.to_owned(),
+        message: "why".to_owned(),
+    }
 }
 
 fn describe(before: &[Condition], after: &[Condition]) -> Vec<String> {
     let events = export_events(before, after).into_iter();
-    events.map(|event| format!("{} {}: {}", event.kind.as_str(), event.reason, event.message)).collect()
+    events
+        .map(|event| {
+            format!(
+                "{} {}: {}",
+                event.kind.as_str(),
+                event.reason,
+                event.message
+            )
+        })
+        .collect()
 }
 
 #[test]
@@ -24,20 +38,44 @@ fn condition_changes_cause_one_event_each() {
     let more = condition(Conflict, True, "PortConflict,TypeConflict");
     let cases: [(&[&Condition], &[&Condition], &[&str]); 11] = [
         (&[], &[&valid, &pending], &[]),
-        (&[&valid, &pending], &[&valid, &exported, &no_conflicts], &["Normal Exported: why"]),
-        (&[&valid, &exported, &no_conflicts], &[&valid, &exported, &no_conflicts], &[]),
+        (
+            &[&valid, &pending],
+            &[&valid, &exported, &no_conflicts],
+            &["Normal Exported: why"],
+        ),
+        (
+            &[&valid, &exported, &no_conflicts],
+            &[&valid, &exported, &no_conflicts],
+            &[],
+        ),
         (&[], &[&no_service, &failed], &["Warning NoService: why"]),
         (&[&no_service, &failed], &[&no_service, &failed], &[]),
-        (&[&no_service, &failed], &[&wrong_type, &failed], &["Warning InvalidServiceType: why"]),
-        (&[&no_service, &failed], &[&valid, &pending], &["Normal Valid: why"]),
-        (&[&valid, &pending], &[&valid, &failed], &["Warning Refused: why"]),
+        (
+            &[&no_service, &failed],
+            &[&wrong_type, &failed],
+            &["Warning InvalidServiceType: why"],
+        ),
+        (
+            &[&no_service, &failed],
+            &[&valid, &pending],
+            &["Normal Valid: why"],
+        ),
+        (
+            &[&valid, &pending],
+            &[&valid, &failed],
+            &["Warning Refused: why"],
+        ),
         (&[&no_conflicts], &[&ports], &["Warning Conflict: why"]),
         (&[&ports], &[&more], &["Warning Conflict: why"]),
         (&[&more], &[&no_conflicts], &["Normal NoConflicts: why"]),
     ];
     for (before, after, expected) in cases {
         let owned = |list: &[&Condition]| list.iter().copied().cloned().collect::<Vec<_>>();
-        assert_eq!(describe(&owned(before), &owned(after)), expected, "{before:?} to {after:?}");
+        assert_eq!(
+            describe(&owned(before), &owned(after)),
+            expected,
+            "{before:?} to {after:?}"
+        );
     }
 }
 

@@ -1,7 +1,10 @@
 use super::*;
 
 fn map(entries: &[(&str, &str)]) -> BTreeMap<String, String> {
-    entries.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    entries
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect()
 }
 
 #[test]
@@ -36,7 +39,11 @@ fn metadata_is_validated_as_in_kubernetes() {
     ];
     for (key, value, label, annotation) in cases {
         let given = map(&[(key, value)]);
-        assert_eq!(importable_labels(&given).len(), usize::from(label), "label {key:?}: {value:?}");
+        assert_eq!(
+            importable_labels(&given).len(),
+            usize::from(label),
+            "label {key:?}: {value:?}"
+        );
         assert_eq!(
             importable_annotations(&given).len(),
             usize::from(annotation),
@@ -48,10 +55,17 @@ fn metadata_is_validated_as_in_kubernetes() {
 #[test]
 fn import_annotations_leave_space_for_other_controllers() {
     let value = "v".repeat(4_096);
-    let exported: BTreeMap<String, String> =
-        (0..256).map(|number| (format!("a{number:03}"), value.clone())).collect();
+    let exported: BTreeMap<String, String> = (0..256)
+        .map(|number| (format!("a{number:03}"), value.clone()))
+        .collect();
     let imported = importable_annotations(&exported);
-    let size: usize = imported.iter().map(|(key, value)| key.len() + value.len()).sum();
-    assert!(size <= MAX_ANNOTATIONS && size > MAX_ANNOTATIONS - 5_000, "{size}");
+    let size: usize = imported
+        .iter()
+        .map(|(key, value)| key.len() + value.len())
+        .sum();
+    assert!(
+        size <= MAX_ANNOTATIONS && size > MAX_ANNOTATIONS - 5_000,
+        "{size}"
+    );
     assert!(imported.contains_key("a000") && !imported.contains_key("a255"));
 }

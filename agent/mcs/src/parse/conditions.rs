@@ -15,7 +15,9 @@ pub(super) fn conditions(
     let all = all.map(Vec::as_slice).unwrap_or_default();
     let of_kind = |kind: &ConditionKind| {
         let mut known = all.iter().filter_map(Lenient::known);
-        known.find(|condition| condition.type_ == kind.as_str()).and_then(|found| condition(*kind, found))
+        known
+            .find(|condition| condition.type_ == kind.as_str())
+            .and_then(|found| condition(*kind, found))
     };
     kinds.iter().filter_map(of_kind).collect()
 }
@@ -28,7 +30,12 @@ fn condition(kind: ConditionKind, given: &crd::Condition) -> Option<ObservedCond
         _ => return None,
     };
     Some(ObservedCondition {
-        condition: Condition { kind, status, reason: given.reason.clone(), message: given.message.clone() },
+        condition: Condition {
+            kind,
+            status,
+            reason: given.reason.clone(),
+            message: given.message.clone(),
+        },
         last_transition_time: given
             .last_transition_time
             .as_deref()

@@ -18,20 +18,36 @@ use crate::observed::{ObjectName, ObservedObject};
 pub fn derived(object: &Service) -> Option<(ObjectName, Arc<ObservedObject<DerivedContent>>)> {
     let name = meta::object_name(&object.metadata)?;
     let content = content(&name, object);
-    Some((name, meta::observed_object(&object.metadata, (MANAGED_BY, MANAGED_BY_VALUE), content)))
+    Some((
+        name,
+        meta::observed_object(&object.metadata, (MANAGED_BY, MANAGED_BY_VALUE), content),
+    ))
 }
 
 fn content(name: &ObjectName, object: &Service) -> Option<DerivedContent> {
-    let service = meta::label(&object.metadata, MCS_SERVICE_NAME)?.parse().ok()?;
-    let import = ServiceId { namespace: name.namespace.clone(), name: service };
+    let service = meta::label(&object.metadata, MCS_SERVICE_NAME)?
+        .parse()
+        .ok()?;
+    let import = ServiceId {
+        namespace: name.namespace.clone(),
+        name: service,
+    };
     let spec = object.spec.as_ref()?;
-    let has_name =
-        names::derived_name(&import) == *name || names::readable_name(&import).as_ref() == Some(name);
+    let has_name = names::derived_name(&import) == *name
+        || names::readable_name(&import).as_ref() == Some(name);
     let is_derived = has_name && spec.ip_family_policy.as_deref() == Some("PreferDualStack");
     let kind = kind(spec)?;
-    let mut ports: Vec<ServicePort> = spec.ports.iter().flatten().map(port).collect::<Option<_>>()?;
+    let mut ports: Vec<ServicePort> = spec
+        .ports
+        .iter()
+        .flatten()
+        .map(port)
+        .collect::<Option<_>>()?;
     ports.sort_by_key(|port| (port.port, port.protocol));
-    let status = object.status.as_ref().and_then(|status| status.load_balancer.as_ref());
+    let status = object
+        .status
+        .as_ref()
+        .and_then(|status| status.load_balancer.as_ref());
     let ingress = status.and_then(|status| status.ingress.as_ref());
     is_derived.then(|| DerivedContent {
         import,
@@ -39,15 +55,20 @@ fn content(name: &ObjectName, object: &Service) -> Option<DerivedContent> {
         ports,
         is_direct: meta::label(&object.metadata, DIRECT).is_some(),
         session_affinity: session_affinity(spec),
-        selector: spec.selector.as_ref().is_some_and(|selector| !selector.is_empty()),
+        selector: spec
+            .selector
+            .as_ref()
+            .is_some_and(|selector| !selector.is_empty()),
         // With one unexpected entry the list counts as empty, so that it is written again.
         vips: ingress
             .into_iter()
             .flatten()
-            .map(|entry| match (entry.ip_mode.as_deref(), entry.ip.as_deref()) {
-                (None | Some("VIP"), Some(ip)) if entry.hostname.is_none() => ip.parse().ok(),
-                _ => None,
-            })
+            .map(
+                |entry| match (entry.ip_mode.as_deref(), entry.ip.as_deref()) {
+                    (None | Some("VIP"), Some(ip)) if entry.hostname.is_none() => ip.parse().ok(),
+                    _ => None,
+                },
+            )
             .collect::<Option<_>>()
             .unwrap_or_default(),
     })
@@ -65,7 +86,10 @@ fn kind(spec: &ServiceSpec) -> Option<DerivedKind> {
 }
 
 fn session_affinity(spec: &ServiceSpec) -> SessionAffinity {
-    let config = spec.session_affinity_config.as_ref().and_then(|config| config.client_ip.as_ref());
+    let config = spec
+        .session_affinity_config
+        .as_ref()
+        .and_then(|config| config.client_ip.as_ref());
     let seconds = config.and_then(|config| u32::try_from(config.timeout_seconds?).ok());
     match (spec.session_affinity.as_deref(), seconds) {
         (Some("ClientIP"), Some(timeout_seconds)) => SessionAffinity::ClientIp { timeout_seconds },

@@ -11,10 +11,23 @@ use crate::names::{MANAGED_BY, MANAGED_BY_VALUE};
 use crate::observed::{ObservedCondition, ObservedObject};
 
 /// Parses the conditions of a ServiceExport.
-pub fn export(object: &ServiceExport) -> Option<(ServiceId, Arc<ObservedObject<Vec<ObservedCondition>>>)> {
-    let given = object.status.known().and_then(|status| status.conditions.as_ref());
-    let kinds = [ConditionKind::Valid, ConditionKind::Ready, ConditionKind::Conflict];
+pub fn export(
+    object: &ServiceExport,
+) -> Option<(ServiceId, Arc<ObservedObject<Vec<ObservedCondition>>>)> {
+    let given = object
+        .status
+        .known()
+        .and_then(|status| status.conditions.as_ref());
+    let kinds = [
+        ConditionKind::Valid,
+        ConditionKind::Ready,
+        ConditionKind::Conflict,
+    ];
     let observed = conditions::conditions(given, &kinds);
-    let export = meta::observed_object(&object.metadata, (MANAGED_BY, MANAGED_BY_VALUE), Some(observed));
+    let export = meta::observed_object(
+        &object.metadata,
+        (MANAGED_BY, MANAGED_BY_VALUE),
+        Some(observed),
+    );
     Some((meta::service_id(&object.metadata)?, export))
 }

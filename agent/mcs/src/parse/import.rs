@@ -21,13 +21,24 @@ pub fn import(object: &ServiceImport) -> Option<(ServiceId, Arc<ObservedObject<O
         spec: object.spec.known().and_then(|spec| content(object, spec)),
         status: object.status.known().and_then(status),
     };
-    Some((id, meta::observed_object(&object.metadata, (MANAGED_BY, MANAGED_BY_VALUE), Some(content))))
+    Some((
+        id,
+        meta::observed_object(
+            &object.metadata,
+            (MANAGED_BY, MANAGED_BY_VALUE),
+            Some(content),
+        ),
+    ))
 }
 
 fn content(object: &ServiceImport, spec: &crd::ServiceImportSpec) -> Option<ImportContent> {
     let without_reserved = |map: &Option<std::collections::BTreeMap<String, String>>| {
-        let kept = map.iter().flatten().filter(|(key, _)| !metadata::is_reserved(key));
-        kept.map(|(key, value)| (key.clone(), value.clone())).collect()
+        let kept = map
+            .iter()
+            .flatten()
+            .filter(|(key, _)| !metadata::is_reserved(key));
+        kept.map(|(key, value)| (key.clone(), value.clone()))
+            .collect()
     };
     Some(ImportContent {
         kind: match spec.type_.as_str() {
@@ -35,16 +46,35 @@ fn content(object: &ServiceImport, spec: &crd::ServiceImportSpec) -> Option<Impo
             "Headless" => ExportKind::Headless,
             _ => return None,
         },
-        ports: spec.ports.iter().flatten().map(port).collect::<Option<_>>()?,
-        families: spec.ip_families.iter().flatten().map(|text| family(text)).collect::<Option<_>>()?,
-        ips: spec.ips.iter().flatten().map(|text| text.parse().ok()).collect::<Option<_>>()?,
+        ports: spec
+            .ports
+            .iter()
+            .flatten()
+            .map(port)
+            .collect::<Option<_>>()?,
+        families: spec
+            .ip_families
+            .iter()
+            .flatten()
+            .map(|text| family(text))
+            .collect::<Option<_>>()?,
+        ips: spec
+            .ips
+            .iter()
+            .flatten()
+            .map(|text| text.parse().ok())
+            .collect::<Option<_>>()?,
         session_affinity: session_affinity(spec)?,
-        internal_traffic_policy: match spec.internal_traffic_policy.as_deref().unwrap_or("Cluster") {
+        internal_traffic_policy: match spec.internal_traffic_policy.as_deref().unwrap_or("Cluster")
+        {
             "Cluster" => InternalTrafficPolicy::Cluster,
             "Local" => InternalTrafficPolicy::Local,
             _ => return None,
         },
-        traffic_distribution: spec.traffic_distribution.clone().filter(|text| !text.is_empty()),
+        traffic_distribution: spec
+            .traffic_distribution
+            .clone()
+            .filter(|text| !text.is_empty()),
         labels: without_reserved(&object.metadata.labels),
         annotations: without_reserved(&object.metadata.annotations),
     })
@@ -91,7 +121,11 @@ fn session_affinity(spec: &crd::ServiceImportSpec) -> Option<SessionAffinity> {
 
 fn status(given: &crd::ServiceImportStatus) -> Option<ObservedImportStatus> {
     let ready = conditions::conditions(given.conditions.as_ref(), &[ConditionKind::Ready]).pop()?;
-    let clusters = given.clusters.iter().flatten().map(|c| c.cluster.parse().ok());
+    let clusters = given
+        .clusters
+        .iter()
+        .flatten()
+        .map(|c| c.cluster.parse().ok());
     Some(ObservedImportStatus {
         status: ImportStatus {
             clusters: clusters.collect::<Option<BTreeSet<_>>>()?,

@@ -18,7 +18,10 @@ pub(super) fn service_id(meta: &ObjectMeta) -> Option<ServiceId> {
 }
 
 pub(super) fn object_name(meta: &ObjectMeta) -> Option<ObjectName> {
-    Some(ObjectName { namespace: meta.namespace.as_deref()?.parse().ok()?, name: meta.name.clone()? })
+    Some(ObjectName {
+        namespace: meta.namespace.as_deref()?.parse().ok()?,
+        name: meta.name.clone()?,
+    })
 }
 
 /// An object with this metadata. It is managed if it has the label `manager`.

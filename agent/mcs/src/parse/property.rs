@@ -12,7 +12,15 @@ const MAX_VALUE: usize = 1_024;
 
 /// Parses a ClusterProperty, managed or not.
 pub fn property(object: &ClusterProperty) -> Option<(String, Arc<ObservedObject<String>>)> {
-    let value = object.spec.known().map(|spec| &spec.value).filter(|value| value.len() <= MAX_VALUE);
-    let property = meta::observed_object(&object.metadata, (MANAGED_BY, MANAGED_BY_VALUE), value.cloned());
+    let value = object
+        .spec
+        .known()
+        .map(|spec| &spec.value)
+        .filter(|value| value.len() <= MAX_VALUE);
+    let property = meta::observed_object(
+        &object.metadata,
+        (MANAGED_BY, MANAGED_BY_VALUE),
+        value.cloned(),
+    );
     Some((object.metadata.name.clone()?, property))
 }

@@ -11,7 +11,8 @@ use super::import::{family, protocol};
 use super::meta;
 use crate::content::{SliceContent, SliceEndpoint, SlicePort, SliceRole};
 use crate::names::{
-    DIRECT, MCS_SERVICE_NAME, MCS_SOURCE_CLUSTER, SERVICE_NAME, SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE,
+    DIRECT, MCS_SERVICE_NAME, MCS_SOURCE_CLUSTER, SERVICE_NAME, SLICE_MANAGED_BY,
+    SLICE_MANAGED_BY_VALUE,
 };
 use crate::observed::{ObjectName, ObservedObject};
 
@@ -19,7 +20,14 @@ use crate::observed::{ObjectName, ObservedObject};
 pub fn slice(object: &EndpointSlice) -> Option<(ObjectName, Arc<ObservedObject<SliceContent>>)> {
     let name = meta::object_name(&object.metadata)?;
     let content = content(&name, object);
-    Some((name, meta::observed_object(&object.metadata, (SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE), content)))
+    Some((
+        name,
+        meta::observed_object(
+            &object.metadata,
+            (SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE),
+            content,
+        ),
+    ))
 }
 
 fn content(name: &ObjectName, object: &EndpointSlice) -> Option<SliceContent> {
@@ -27,7 +35,12 @@ fn content(name: &ObjectName, object: &EndpointSlice) -> Option<SliceContent> {
     Some(SliceContent {
         role: role(name, &object.metadata)?,
         family,
-        ports: object.ports.iter().flatten().map(port).collect::<Option<_>>()?,
+        ports: object
+            .ports
+            .iter()
+            .flatten()
+            .map(port)
+            .collect::<Option<_>>()?,
         endpoints: object
             .endpoints
             .iter()
@@ -38,15 +51,28 @@ fn content(name: &ObjectName, object: &EndpointSlice) -> Option<SliceContent> {
 }
 
 fn role(name: &ObjectName, meta: &ObjectMeta) -> Option<SliceRole> {
-    match (meta::label(meta, MCS_SERVICE_NAME), meta::label(meta, MCS_SOURCE_CLUSTER)) {
+    match (
+        meta::label(meta, MCS_SERVICE_NAME),
+        meta::label(meta, MCS_SOURCE_CLUSTER),
+    ) {
         (Some(service), Some(source)) => {
-            let service = ServiceId { namespace: name.namespace.clone(), name: service.parse().ok()? };
-            Some(SliceRole::Mcs { service, source: source.parse().ok()? })
+            let service = ServiceId {
+                namespace: name.namespace.clone(),
+                name: service.parse().ok()?,
+            };
+            Some(SliceRole::Mcs {
+                service,
+                source: source.parse().ok()?,
+            })
         }
         _ => {
             let service = meta::label(meta, SERVICE_NAME)?.to_owned();
             let is_direct = meta::label(meta, DIRECT).is_some();
-            Some(if is_direct { SliceRole::Direct { service } } else { SliceRole::Derived { service } })
+            Some(if is_direct {
+                SliceRole::Direct { service }
+            } else {
+                SliceRole::Derived { service }
+            })
         }
     }
 }
@@ -66,7 +92,9 @@ fn port(given: &EndpointPort) -> Option<SlicePort> {
 
 /// `None` if the endpoint has fields that this controller does not write, such as `nodeName`, `targetRef` or hints.
 fn endpoint(given: &Endpoint, family: IpFamily) -> Option<SliceEndpoint> {
-    let [address] = given.addresses.as_slice() else { return None };
+    let [address] = given.addresses.as_slice() else {
+        return None;
+    };
     let address = address.parse().ok()?;
     let conditions = given.conditions.as_ref();
     let has_other_fields = given.node_name.is_some()

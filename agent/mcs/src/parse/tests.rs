@@ -53,11 +53,20 @@ fn import_is_parsed_without_reserved_metadata() {
     let (id, observed) = parse::import(&read(sample_import())).unwrap();
     assert_eq!(id.to_string(), "demo/echo");
     assert!(observed.managed && !observed.deleting);
-    assert_eq!((observed.applied_hash.as_deref(), observed.generation), (Some("abc"), 3));
+    assert_eq!(
+        (observed.applied_hash.as_deref(), observed.generation),
+        (Some("abc"), 3)
+    );
     let content = observed.content.clone().unwrap();
     let spec = content.spec.unwrap();
-    assert_eq!(spec.labels.into_iter().collect::<Vec<_>>(), [("team".to_owned(), "a".to_owned())]);
-    assert_eq!(spec.annotations.into_iter().collect::<Vec<_>>(), [("note".to_owned(), "b".to_owned())]);
+    assert_eq!(
+        spec.labels.into_iter().collect::<Vec<_>>(),
+        [("team".to_owned(), "a".to_owned())]
+    );
+    assert_eq!(
+        spec.annotations.into_iter().collect::<Vec<_>>(),
+        [("note".to_owned(), "b".to_owned())]
+    );
     let status = content.status.unwrap();
     assert_eq!(status.observed_generation, Some(3));
     assert!(status.last_transition_time.is_some());
@@ -66,7 +75,15 @@ fn import_is_parsed_without_reserved_metadata() {
 
 #[test]
 fn unexpected_import_values_give_no_content() {
-    let spec = |value: Value| parse::import(&read(value)).unwrap().1.content.clone().unwrap().spec;
+    let spec = |value: Value| {
+        parse::import(&read(value))
+            .unwrap()
+            .1
+            .content
+            .clone()
+            .unwrap()
+            .spec
+    };
     let base = sample_import();
     assert!(spec(base.clone()).is_some());
     // Defaults and unknown fields are ignored.
@@ -82,28 +99,53 @@ fn unexpected_import_values_give_no_content() {
         ("/spec/ports", json!([{"port": 70_000, "protocol": "TCP"}])),
         ("/spec/ports", json!([{"port": 80, "protocol": "DCCP"}])),
         ("/spec/ports", json!([{"port": 80}])),
-        ("/spec/ports", json!([{"port": 80, "protocol": "TCP", "name": "NOT A NAME"}])),
+        (
+            "/spec/ports",
+            json!([{"port": 80, "protocol": "TCP", "name": "NOT A NAME"}]),
+        ),
         ("/spec/ips", json!(["nowhere"])),
         ("/spec/ipFamilies", json!(["IPv5"])),
         ("/spec/sessionAffinity", json!("Sometimes")),
         ("/spec/sessionAffinity", Value::Null),
         ("/spec/sessionAffinityConfig", Value::Null),
-        ("/spec/sessionAffinityConfig", json!({"clientIP": {"timeoutSeconds": -1}})),
+        (
+            "/spec/sessionAffinityConfig",
+            json!({"clientIP": {"timeoutSeconds": -1}}),
+        ),
         ("/spec/internalTrafficPolicy", json!("Nearby")),
     ];
     for (pointer, to) in unexpected {
-        assert_eq!(spec(with(&base, pointer, to.clone())), None, "{pointer}: {to}");
+        assert_eq!(
+            spec(with(&base, pointer, to.clone())),
+            None,
+            "{pointer}: {to}"
+        );
     }
-    let status = |value: Value| parse::import(&read(value)).unwrap().1.content.clone().unwrap().status;
+    let status = |value: Value| {
+        parse::import(&read(value))
+            .unwrap()
+            .1
+            .content
+            .clone()
+            .unwrap()
+            .status
+    };
     let unexpected = [
         ("/status", Value::Null),
         ("/status", json!([])),
         ("/status/clusters", json!([{"cluster": "NOT A CLUSTER"}])),
         ("/status/conditions", json!([])),
-        ("/status/conditions", json!(["?", {"type": "Ready", "status": "Maybe"}])),
+        (
+            "/status/conditions",
+            json!(["?", {"type": "Ready", "status": "Maybe"}]),
+        ),
     ];
     for (pointer, to) in unexpected {
-        assert_eq!(status(with(&base, pointer, to.clone())), None, "{pointer}: {to}");
+        assert_eq!(
+            status(with(&base, pointer, to.clone())),
+            None,
+            "{pointer}: {to}"
+        );
         assert!(spec(with(&base, pointer, to)).is_some());
     }
 }
@@ -139,8 +181,17 @@ fn other_and_malformed_conditions_are_ignored() {
     let [valid, conflict] = &observed.content.clone().unwrap()[..] else {
         panic!("two conditions have known types")
     };
-    assert_eq!((valid.condition.status, valid.observed_generation), (ConditionStatus::True, Some(1)));
-    assert_eq!((conflict.last_transition_time.as_ref(), conflict.observed_generation), (None, None));
+    assert_eq!(
+        (valid.condition.status, valid.observed_generation),
+        (ConditionStatus::True, Some(1))
+    );
+    assert_eq!(
+        (
+            conflict.last_transition_time.as_ref(),
+            conflict.observed_generation
+        ),
+        (None, None)
+    );
 }
 
 #[test]
@@ -164,7 +215,14 @@ fn derived_service_needs_its_name_and_label() {
     assert_eq!(good.owner_uid.as_deref(), Some("u7"));
     let content = good.content.clone().unwrap();
     assert_eq!(content.import, import);
-    assert_eq!(content.ports.iter().map(|port| port.port.get()).collect::<Vec<_>>(), [80, 443]);
+    assert_eq!(
+        content
+            .ports
+            .iter()
+            .map(|port| port.port.get())
+            .collect::<Vec<_>>(),
+        [80, 443]
+    );
     assert_eq!(content.vips.len(), 1);
     for (pointer, to) in [
         ("/metadata/name", json!("other")),
@@ -174,15 +232,26 @@ fn derived_service_needs_its_name_and_label() {
         ("/spec/ipFamilyPolicy", json!("SingleStack")),
         ("/spec", Value::Null),
     ] {
-        assert_eq!(parsed(with(&base, pointer, to.clone())).content, None, "{pointer}: {to}");
+        assert_eq!(
+            parsed(with(&base, pointer, to.clone())).content,
+            None,
+            "{pointer}: {to}"
+        );
     }
-    let selector = parsed(with(&base, "/spec/selector", json!({"app": "x"}))).content.clone().unwrap();
+    let selector = parsed(with(&base, "/spec/selector", json!({"app": "x"})))
+        .content
+        .clone()
+        .unwrap();
     assert!(selector.selector);
-    for ingress in
-        [json!([{"hostname": "x"}]), json!([{"ip": "240.240.0.1", "ipMode": "Proxy"}]), Value::Null]
-    {
-        let none =
-            parsed(with(&base, "/status/loadBalancer/ingress", ingress.clone())).content.clone().unwrap();
+    for ingress in [
+        json!([{"hostname": "x"}]),
+        json!([{"ip": "240.240.0.1", "ipMode": "Proxy"}]),
+        Value::Null,
+    ] {
+        let none = parsed(with(&base, "/status/loadBalancer/ingress", ingress.clone()))
+            .content
+            .clone()
+            .unwrap();
         assert_eq!(none.vips, [] as [std::net::IpAddr; 0], "{ingress}");
     }
 }
@@ -203,15 +272,31 @@ fn slice_with_unexpected_fields_has_no_content() {
     assert!(good.managed);
     let content = good.content.clone().unwrap();
     assert!(matches!(content.role, SliceRole::Mcs { .. }));
-    assert_eq!(content.ports[0].name, None, "the API server returns a missing name as an empty one");
-    assert!(parsed(with(&base, "/endpoints", Value::Null)).content.is_some());
-    let endpoint =
-        |key: &str, to: Value| with(&base, "/endpoints", json!([with(&base["endpoints"][0], key, to)]));
+    assert_eq!(
+        content.ports[0].name, None,
+        "the API server returns a missing name as an empty one"
+    );
+    assert!(
+        parsed(with(&base, "/endpoints", Value::Null))
+            .content
+            .is_some()
+    );
+    let endpoint = |key: &str, to: Value| {
+        with(
+            &base,
+            "/endpoints",
+            json!([with(&base["endpoints"][0], key, to)]),
+        )
+    };
     for unexpected in [
         with(&base, "/addressType", json!("FQDN")),
         with(&base, "/addressType", json!("IPv6")),
         with(&base, "/ports", json!([{"name": "", "protocol": "TCP"}])),
-        with(&base, "/metadata/labels", json!({"multicluster.kubernetes.io/service-name": "echo"})),
+        with(
+            &base,
+            "/metadata/labels",
+            json!({"multicluster.kubernetes.io/service-name": "echo"}),
+        ),
         endpoint("/addresses", json!(["10.0.0.1", "10.0.0.2"])),
         endpoint("/addresses", json!(["nowhere"])),
         endpoint("/conditions", Value::Null),

@@ -12,7 +12,9 @@ pub(super) fn condition(
     before: Option<(ConditionStatus, &Time)>,
     now: &Time,
 ) -> Value {
-    let time = before.filter(|(status, _)| *status == condition.status).map_or(now, |(_, time)| time);
+    let time = before
+        .filter(|(status, _)| *status == condition.status)
+        .map_or(now, |(_, time)| time);
     json!({
         "type": condition.kind.as_str(),
         "status": condition.status.as_str(),

@@ -14,14 +14,25 @@ pub fn derived_hash(content: &DerivedContent) -> String {
     hash::hash(&spec(content))
 }
 
-pub(super) fn body(version: McsVersion, name: &ObjectName, owner: &Owner, content: &DerivedContent) -> Value {
-    object("v1", "Service", spec(content), owned_metadata(version, name, owner))
+pub(super) fn body(
+    version: McsVersion,
+    name: &ObjectName,
+    owner: &Owner,
+    content: &DerivedContent,
+) -> Value {
+    object(
+        "v1",
+        "Service",
+        spec(content),
+        owned_metadata(version, name, owner),
+    )
 }
 
 /// `ipFamilies` is left to Kubernetes: a single-stack cluster would reject both families. kube-proxy forwards each VIP
 /// by the VIP's own family.
 fn spec(content: &DerivedContent) -> Value {
-    let mut labels = json!({ MANAGED_BY: MANAGED_BY_VALUE, MCS_SERVICE_NAME: content.import.name.as_str() });
+    let mut labels =
+        json!({ MANAGED_BY: MANAGED_BY_VALUE, MCS_SERVICE_NAME: content.import.name.as_str() });
     put(&mut labels, DIRECT, content.is_direct.then_some("true"));
     let mut spec = match content.kind {
         DerivedKind::ClusterIp => json!({ "type": "ClusterIP" }),
@@ -35,7 +46,11 @@ fn spec(content: &DerivedContent) -> Value {
         put(&mut spec, "externalTrafficPolicy", Some("Local"));
     }
     put(&mut spec, "ipFamilyPolicy", Some("PreferDualStack"));
-    put(&mut spec, "ports", Some(Vec::from_iter(content.ports.iter().map(import::port))));
+    put(
+        &mut spec,
+        "ports",
+        Some(Vec::from_iter(content.ports.iter().map(import::port))),
+    );
     if let SessionAffinity::ClientIp { timeout_seconds } = content.session_affinity {
         put(&mut spec, "sessionAffinity", Some("ClientIP"));
         put(
@@ -48,7 +63,10 @@ fn spec(content: &DerivedContent) -> Value {
 }
 
 pub(super) fn status(name: &ObjectName, content: &DerivedContent) -> Value {
-    let ingress = content.vips.iter().map(|vip| json!({ "ip": vip.to_string(), "ipMode": "VIP" }));
+    let ingress = content
+        .vips
+        .iter()
+        .map(|vip| json!({ "ip": vip.to_string(), "ipMode": "VIP" }));
     json!({
         "apiVersion": "v1",
         "kind": "Service",

@@ -15,12 +15,21 @@ pub(super) fn status(
     existing: Option<&ObservedObject<Vec<ObservedCondition>>>,
     now: &Time,
 ) -> Value {
-    let generation = existing.map(|existing| existing.generation).unwrap_or_default();
+    let generation = existing
+        .map(|existing| existing.generation)
+        .unwrap_or_default();
     let render = |condition: &Condition| {
         let observed = existing.and_then(|existing| existing.content.as_ref());
-        let before = observed.into_iter().flatten().find(|before| before.condition.kind == condition.kind);
-        let before =
-            before.and_then(|before| Some((before.condition.status, before.last_transition_time.as_ref()?)));
+        let before = observed
+            .into_iter()
+            .flatten()
+            .find(|before| before.condition.kind == condition.kind);
+        let before = before.and_then(|before| {
+            Some((
+                before.condition.status,
+                before.last_transition_time.as_ref()?,
+            ))
+        });
         conditions::condition(condition, generation, before, now)
     };
     json!({

@@ -11,7 +11,11 @@ pub(super) fn hash(value: &Value) -> String {
     let mut text = String::new();
     write_canonical(value, &mut text);
     let digest = Sha256::digest(text.as_bytes());
-    digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    digest
+        .iter()
+        .take(8)
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 fn write_canonical(value: &Value, text: &mut String) {
@@ -49,11 +53,17 @@ mod tests {
     #[test]
     fn hash_ignores_only_the_order_of_keys() {
         let one = json!({"a": [1, {"b": "c", "d": null}], "e": true});
-        let other: Value = serde_json::from_str(r#"{"e":true,"a":[1,{"d":null,"b":"c"}]}"#).unwrap();
+        let other: Value =
+            serde_json::from_str(r#"{"e":true,"a":[1,{"d":null,"b":"c"}]}"#).unwrap();
         assert_eq!(hash(&one), hash(&other));
         // Must not change: during an upgrade, agents of different versions write to the same cluster.
         assert_eq!(hash(&one), "e23e694e0c59c7d6");
-        for different in [json!({"a": [1]}), json!({"a": ["1"]}), json!({"a": [[1]]}), json!({"a": [{}]})] {
+        for different in [
+            json!({"a": [1]}),
+            json!({"a": ["1"]}),
+            json!({"a": [[1]]}),
+            json!({"a": [{}]}),
+        ] {
             assert_ne!(hash(&one), hash(&different));
         }
     }

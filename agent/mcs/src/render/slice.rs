@@ -11,9 +11,19 @@ use crate::names::{
 };
 use crate::observed::{McsVersion, ObjectName};
 
-pub(super) fn body(version: McsVersion, name: &ObjectName, owner: &Owner, content: &SliceContent) -> Value {
+pub(super) fn body(
+    version: McsVersion,
+    name: &ObjectName,
+    owner: &Owner,
+    content: &SliceContent,
+) -> Value {
     let metadata = owned_metadata(version, name, owner);
-    object("discovery.k8s.io/v1", "EndpointSlice", labels_and_endpoints(content), metadata)
+    object(
+        "discovery.k8s.io/v1",
+        "EndpointSlice",
+        labels_and_endpoints(content),
+        metadata,
+    )
 }
 
 fn labels_and_endpoints(content: &SliceContent) -> Value {
@@ -40,7 +50,11 @@ fn labels_and_endpoints(content: &SliceContent) -> Value {
 }
 
 fn port(port: &SlicePort) -> Value {
-    let name = port.name.as_ref().map(|name| name.as_str()).unwrap_or_default();
+    let name = port
+        .name
+        .as_ref()
+        .map(|name| name.as_str())
+        .unwrap_or_default();
     let mut body = json!({ "name": name, "port": port.port, "protocol": port.protocol.as_str() });
     put(&mut body, "appProtocol", port.app_protocol.clone());
     body
@@ -52,6 +66,10 @@ fn endpoint(endpoint: &SliceEndpoint) -> Value {
         "conditions": { "ready": endpoint.ready },
     });
     put(&mut body, "hostname", endpoint.hostname.clone());
-    put(&mut body, "zone", endpoint.zone.as_ref().map(|zone| zone.as_str()));
+    put(
+        &mut body,
+        "zone",
+        endpoint.zone.as_ref().map(|zone| zone.as_str()),
+    );
     body
 }

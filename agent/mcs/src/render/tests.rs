@@ -30,13 +30,21 @@ fn now() -> Time {
 #[test]
 fn transition_time_changes_only_with_the_status() {
     let (_, api) = setup(ECHO);
-    let condition = |kind, status| Condition { kind, status, reason: "New".into(), message: "new".into() };
+    let condition = |kind, status| Condition {
+        kind,
+        status,
+        reason: "New".into(),
+        message: "new".into(),
+    };
     let conditions = vec![
         condition(ConditionKind::Valid, ConditionStatus::True),
         condition(ConditionKind::Ready, ConditionStatus::True),
         condition(ConditionKind::Conflict, ConditionStatus::False),
     ];
-    let action = Action::ApplyExportStatus { id: "demo/echo".parse().unwrap(), conditions };
+    let action = Action::ApplyExportStatus {
+        id: "demo/echo".parse().unwrap(),
+        conditions,
+    };
     let patch = render(&action, &api.observe(), &now()).unwrap();
     assert!(patch.status);
     let times: Vec<_> = patch.body["status"]["conditions"]
@@ -45,13 +53,23 @@ fn transition_time_changes_only_with_the_status() {
         .iter()
         .map(|condition| {
             assert_eq!(
-                (condition["observedGeneration"].as_i64(), condition["reason"].as_str()),
+                (
+                    condition["observedGeneration"].as_i64(),
+                    condition["reason"].as_str()
+                ),
                 (Some(5), Some("New"))
             );
             condition["lastTransitionTime"].as_str().unwrap().to_owned()
         })
         .collect();
-    assert_eq!(times, ["2025-01-01T00:00:00Z", "2026-01-02T03:04:05Z", "2026-01-02T03:04:05Z"]);
+    assert_eq!(
+        times,
+        [
+            "2025-01-01T00:00:00Z",
+            "2026-01-02T03:04:05Z",
+            "2026-01-02T03:04:05Z"
+        ]
+    );
 }
 
 #[test]
@@ -62,8 +80,14 @@ fn bodies_have_the_served_api_version() {
     let actions = diff(&desired_objects(&input, &observed), &observed);
     let patch = render(&actions[0], &observed, &now()).unwrap();
     assert_eq!(patch.body["apiVersion"], "multicluster.x-k8s.io/v1alpha1");
-    assert_eq!(render(&actions[0], &ObservedObjects::default(), &now()), None);
-    let deletion = Action::Delete { object: Object::Property("p".to_owned()), uid: "u".to_owned() };
+    assert_eq!(
+        render(&actions[0], &ObservedObjects::default(), &now()),
+        None
+    );
+    let deletion = Action::Delete {
+        object: Object::Property("p".to_owned()),
+        uid: "u".to_owned(),
+    };
     assert_eq!(render(&deletion, &observed, &now()), None);
 }
 
@@ -73,7 +97,10 @@ fn status_body_contains_only_the_status() {
     for _ in 0..3 {
         let observed = api.observe();
         let actions = diff(&desired_objects(&input, &observed), &observed);
-        for patch in actions.iter().filter_map(|action| render(action, &observed, &now())) {
+        for patch in actions
+            .iter()
+            .filter_map(|action| render(action, &observed, &now()))
+        {
             let keys: Vec<&String> = patch.body.as_object().unwrap().keys().collect();
             let meta: Vec<&String> = patch.body["metadata"].as_object().unwrap().keys().collect();
             if patch.status {
@@ -81,7 +108,13 @@ fn status_body_contains_only_the_status() {
                 assert_eq!(meta, ["name", "namespace"]);
             } else {
                 assert!(patch.body.get("status").is_none());
-                assert!(patch.body["metadata"]["annotations"][CONTENT_HASH].as_str().unwrap().len() == 16);
+                assert!(
+                    patch.body["metadata"]["annotations"][CONTENT_HASH]
+                        .as_str()
+                        .unwrap()
+                        .len()
+                        == 16
+                );
             }
         }
         api.apply_actions(&actions, &observed, "2026-01-02T03:04:05Z");
@@ -93,15 +126,28 @@ fn content_hash_does_not_depend_on_the_api_version() {
     let (input, mut api) = setup(ECHO);
     let hash = |api: &Store| {
         let meta = &api.get("ServiceImport demo/echo").unwrap()["metadata"];
-        meta["annotations"][CONTENT_HASH].as_str().unwrap().to_owned()
+        meta["annotations"][CONTENT_HASH]
+            .as_str()
+            .unwrap()
+            .to_owned()
     };
     api.reconcile(&input);
     let before = hash(&api);
-    let import = desired_objects(&input, &api.observe()).imports.into_values().next().unwrap();
+    let import = desired_objects(&input, &api.observe())
+        .imports
+        .into_values()
+        .next()
+        .unwrap();
     assert_eq!(before, import_hash(&import.content));
     api.capabilities.imports = Some(McsVersion::V1Alpha1);
-    assert_eq!(api.reconcile(&input), 0, "another API version causes no write");
-    api.edit("ServiceImport demo/echo", |import| import["spec"]["ips"] = json!([]));
+    assert_eq!(
+        api.reconcile(&input),
+        0,
+        "another API version causes no write"
+    );
+    api.edit("ServiceImport demo/echo", |import| {
+        import["spec"]["ips"] = json!([])
+    });
     api.reconcile(&input);
     assert_eq!(hash(&api), before);
 }

@@ -34,11 +34,17 @@ fn assign_cluster_ip(input: &mut Input, local_path: LocalPath) {
         only_family: None,
         withheld: None,
     };
-    Arc::make_mut(&mut input.plan).pod_access.services.insert("demo/echo".parse().unwrap(), access);
+    Arc::make_mut(&mut input.plan)
+        .pod_access
+        .services
+        .insert("demo/echo".parse().unwrap(), access);
 }
 
 fn field(store: &Store, key: &str, pointer: &str) -> Value {
-    store.get(key).and_then(|object| object.pointer(pointer).cloned()).unwrap_or_default()
+    store
+        .get(key)
+        .and_then(|object| object.pointer(pointer).cloned())
+        .unwrap_or_default()
 }
 
 #[test]
@@ -46,12 +52,36 @@ fn new_import_gets_a_readable_name_and_is_ready_with_its_cluster_ip() {
     let (mut input, mut store) = cluster("age: 1", AddressMode::ClusterIp { keep_vips: true });
     store.reconcile(&input);
     assert_eq!(field(&store, READABLE, "/spec/type"), "ClusterIP");
-    assert_eq!(field(&store, SLICE, "/metadata/labels/kubernetes.io~1service-name"), "echo-clusterset");
-    assert_eq!(field(&store, "ServiceImport demo/echo", "/status/conditions/0/reason"), "Pending");
+    assert_eq!(
+        field(
+            &store,
+            SLICE,
+            "/metadata/labels/kubernetes.io~1service-name"
+        ),
+        "echo-clusterset"
+    );
+    assert_eq!(
+        field(
+            &store,
+            "ServiceImport demo/echo",
+            "/status/conditions/0/reason"
+        ),
+        "Pending"
+    );
     assign_cluster_ip(&mut input, LocalPath::Gateway);
     store.reconcile(&input);
-    assert_eq!(field(&store, "ServiceImport demo/echo", "/spec/ips"), json!(["10.96.0.9"]));
-    assert_eq!(field(&store, "ServiceImport demo/echo", "/status/conditions/0/reason"), "Ready");
+    assert_eq!(
+        field(&store, "ServiceImport demo/echo", "/spec/ips"),
+        json!(["10.96.0.9"])
+    );
+    assert_eq!(
+        field(
+            &store,
+            "ServiceImport demo/echo",
+            "/status/conditions/0/reason"
+        ),
+        "Ready"
+    );
 }
 
 #[test]
@@ -59,10 +89,16 @@ fn import_with_session_affinity_never_lists_its_vip() {
     let (mut input, mut store) = cluster("affinity: 60", AddressMode::Vip);
     Arc::make_mut(&mut input.plan).pod_access.services.clear();
     store.reconcile(&input);
-    assert_eq!(field(&store, "ServiceImport demo/echo", "/spec/ips/0"), Value::Null);
+    assert_eq!(
+        field(&store, "ServiceImport demo/echo", "/spec/ips/0"),
+        Value::Null
+    );
     assign_cluster_ip(&mut input, LocalPath::Gateway);
     store.reconcile(&input);
-    assert_eq!(field(&store, "ServiceImport demo/echo", "/spec/ips"), json!(["10.96.0.9"]));
+    assert_eq!(
+        field(&store, "ServiceImport demo/echo", "/spec/ips"),
+        json!(["10.96.0.9"])
+    );
 }
 
 #[test]
@@ -74,7 +110,10 @@ fn service_of_a_user_keeps_the_readable_name() {
     let before = field(&store, READABLE, "");
     store.reconcile(&input);
     assert_eq!(
-        (field(&store, READABLE, ""), field(&store, HASHED, "/spec/type")),
+        (
+            field(&store, READABLE, ""),
+            field(&store, HASHED, "/spec/type")
+        ),
         (before, "ClusterIP".into())
     );
 }
@@ -85,14 +124,24 @@ fn existing_import_keeps_its_service_and_loses_its_vip_only_on_request() {
     assign_cluster_ip(&mut input, LocalPath::Gateway);
     store.reconcile(&input);
     let uid = field(&store, HASHED, "/metadata/uid");
-    for (keep_vips, expected) in [(true, "LoadBalancer"), (false, "ClusterIP"), (true, "ClusterIP")] {
+    for (keep_vips, expected) in [
+        (true, "LoadBalancer"),
+        (false, "ClusterIP"),
+        (true, "ClusterIP"),
+    ] {
         Arc::make_mut(&mut input.plan).pod_access.mode = AddressMode::ClusterIp { keep_vips };
         store.reconcile(&input);
         assert_eq!(
-            (field(&store, HASHED, "/spec/type"), &field(&store, HASHED, "/metadata/uid")),
+            (
+                field(&store, HASHED, "/spec/type"),
+                &field(&store, HASHED, "/metadata/uid")
+            ),
             (expected.into(), &uid)
         );
-        assert_eq!(field(&store, "ServiceImport demo/echo", "/spec/ips"), json!(["10.96.0.9"]));
+        assert_eq!(
+            field(&store, "ServiceImport demo/echo", "/spec/ips"),
+            json!(["10.96.0.9"])
+        );
         assert!(store.get(READABLE).is_none());
     }
 }
@@ -102,10 +151,17 @@ fn isolated_import_over_the_limit_takes_no_node_port() {
     let (mut input, mut store) = cluster("age: 1", AddressMode::Vip);
     assign_cluster_ip(&mut input, LocalPath::Direct);
     for (withheld, expected) in [(None, "LoadBalancer"), (Some(Withheld::Vips), "ClusterIP")] {
-        Arc::make_mut(&mut input.plan).pod_access.services.values_mut().for_each(|it| it.withheld = withheld);
+        Arc::make_mut(&mut input.plan)
+            .pod_access
+            .services
+            .values_mut()
+            .for_each(|it| it.withheld = withheld);
         store.reconcile(&input);
         assert_eq!(field(&store, HASHED, "/spec/type"), expected);
-        assert_eq!(field(&store, HASHED, "/spec/externalTrafficPolicy") == "Local", withheld.is_none());
+        assert_eq!(
+            field(&store, HASHED, "/spec/externalTrafficPolicy") == "Local",
+            withheld.is_none()
+        );
     }
 }
 
@@ -124,20 +180,41 @@ fn service_of_an_absent_pod_remains_for_an_hour_without_endpoints() {
     let headless = "demo/db, headless: true";
     let (input, mut store) = with(&[headless, "demo/pod-db-1-0123456789ab"]);
     store.reconcile(&input);
-    let (mut absent, observed, start) = (AbsentPods::default(), store.observe(), Duration::from_secs(7));
+    let (mut absent, observed, start) = (
+        AbsentPods::default(),
+        store.observe(),
+        Duration::from_secs(7),
+    );
     let mut deletes_service = |exports: &[&str], now| {
         let desired = desired_objects(&with(exports).0, &observed);
         let mut actions = diff(&desired, &observed);
         absent.postpone_deletions(&mut actions, &desired, &observed, now);
         let objects: Vec<Object> = actions.iter().map(Action::object).collect();
-        assert!(objects.iter().any(|object| matches!(object, Object::Slice(_))));
-        let deletes = objects.iter().any(|object| matches!(object, Object::Derived(_)));
-        assert_eq!(objects.iter().any(|object| matches!(object, Object::Import(_))), deletes);
+        assert!(
+            objects
+                .iter()
+                .any(|object| matches!(object, Object::Slice(_)))
+        );
+        let deletes = objects
+            .iter()
+            .any(|object| matches!(object, Object::Derived(_)));
+        assert_eq!(
+            objects
+                .iter()
+                .any(|object| matches!(object, Object::Import(_))),
+            deletes
+        );
         (deletes, absent.next_deletion())
     };
     assert_eq!(deletes_service(&[], start), (true, None));
-    assert_eq!(deletes_service(&[headless], start), (false, Some(start + KEEP)));
-    assert_eq!(deletes_service(&[headless], start + KEEP / 2), (false, Some(start + KEEP)));
+    assert_eq!(
+        deletes_service(&[headless], start),
+        (false, Some(start + KEEP))
+    );
+    assert_eq!(
+        deletes_service(&[headless], start + KEEP / 2),
+        (false, Some(start + KEEP))
+    );
     assert_eq!(deletes_service(&[headless], start + KEEP), (true, None));
 }
 
@@ -152,7 +229,11 @@ fn service_follows_changes_of_the_session_affinity_and_of_the_type() {
     let uid = field(&store, READABLE, "/metadata/uid");
     store.reconcile(&cluster("headless: true", mode).0);
     assert_eq!(field(&store, READABLE, "/spec/clusterIP"), "None");
-    assert_ne!(field(&store, READABLE, "/metadata/uid"), uid, "a cluster IP cannot change");
+    assert_ne!(
+        field(&store, READABLE, "/metadata/uid"),
+        uid,
+        "a cluster IP cannot change"
+    );
 }
 
 #[test]
@@ -161,18 +242,37 @@ fn slices_list_preferred_pods_for_their_ports_and_the_gateways_for_the_others() 
     assign_cluster_ip(&mut input, LocalPath::Direct);
     let port = |number| NonZeroU16::new(number).unwrap();
     let mut slices_with_pod = |served: &[u16]| {
-        let ports =
-            served.iter().map(|number| ((port(*number), Protocol::Tcp), port(number + 8000))).collect();
-        let pod = DirectEndpoint { address: "10.1.0.1".parse().unwrap(), hostname: None, ports };
+        let ports = served
+            .iter()
+            .map(|number| ((port(*number), Protocol::Tcp), port(number + 8000)))
+            .collect();
+        let pod = DirectEndpoint {
+            address: "10.1.0.1".parse().unwrap(),
+            hostname: None,
+            ports,
+        };
         input.direct = Arc::new([("demo/echo".parse().unwrap(), [pod].into())].into());
         store.reconcile(&input);
-        assert_eq!(ports_in_use(&store.observe()), *input.listen_ports, "other replicas need all ports");
+        assert_eq!(
+            ports_in_use(&store.observe()),
+            *input.listen_ports,
+            "other replicas need all ports"
+        );
         [SLICE.to_owned(), format!("{SLICE}-1")].map(|key| {
-            json!([field(&store, &key, "/endpoints/0/addresses/0"), field(&store, &key, "/ports/0/name")])
+            json!([
+                field(&store, &key, "/endpoints/0/addresses/0"),
+                field(&store, &key, "/ports/0/name")
+            ])
         })
     };
-    assert_eq!(slices_with_pod(&[80, 81]), [json!(["10.1.0.1", "p80"]), json!([null, null])]);
-    assert_eq!(slices_with_pod(&[80]), [json!(["10.9.0.1", "p81"]), json!(["10.1.0.1", "p80"])]);
+    assert_eq!(
+        slices_with_pod(&[80, 81]),
+        [json!(["10.1.0.1", "p80"]), json!([null, null])]
+    );
+    assert_eq!(
+        slices_with_pod(&[80]),
+        [json!(["10.9.0.1", "p81"]), json!(["10.1.0.1", "p80"])]
+    );
 }
 
 #[test]
@@ -181,11 +281,22 @@ fn network_policy_and_pods_apply_before_the_catalog_is_confirmed() {
     store.reconcile(&input);
     Arc::make_mut(&mut input.catalog).freshness = Freshness::Cached;
     assign_cluster_ip(&mut input, LocalPath::Direct);
-    let ports = [((NonZeroU16::new(80).unwrap(), Protocol::Tcp), NonZeroU16::MAX)].into();
-    let pod = DirectEndpoint { address: "10.1.0.1".parse().unwrap(), hostname: None, ports };
+    let ports = [(
+        (NonZeroU16::new(80).unwrap(), Protocol::Tcp),
+        NonZeroU16::MAX,
+    )]
+    .into();
+    let pod = DirectEndpoint {
+        address: "10.1.0.1".parse().unwrap(),
+        hostname: None,
+        ports,
+    };
     input.direct = Arc::new([("demo/echo".parse().unwrap(), [pod].into())].into());
     store.reconcile(&input);
-    assert_eq!(field(&store, HASHED, "/metadata/labels/isthmus.dev~1direct"), "true");
+    assert_eq!(
+        field(&store, HASHED, "/metadata/labels/isthmus.dev~1direct"),
+        "true"
+    );
     assert_eq!(
         field(&store, HASHED, "/spec/externalTrafficPolicy"),
         "Local",

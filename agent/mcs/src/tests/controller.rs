@@ -8,7 +8,9 @@ use serde_json::Value;
 
 use super::store::Store;
 use crate::render::render;
-use crate::{Action, DesiredObjects, Input, ObservedObjects, desired_objects, diff, metadata, names};
+use crate::{
+    Action, DesiredObjects, Input, ObservedObjects, desired_objects, diff, metadata, names,
+};
 
 impl Store {
     /// Creates an object as another client.
@@ -30,7 +32,11 @@ impl Store {
     }
 
     /// Runs one round of the controller.
-    pub(crate) fn reconcile_once(&mut self, input: &Input, now: &str) -> (DesiredObjects, Vec<Action>) {
+    pub(crate) fn reconcile_once(
+        &mut self,
+        input: &Input,
+        now: &str,
+    ) -> (DesiredObjects, Vec<Action>) {
         let observed = self.observe();
         let desired = desired_objects(input, &observed);
         let actions = diff(&desired, &observed);
@@ -46,19 +52,38 @@ impl Store {
                 return round;
             }
         }
-        panic!("actions are left: {:#?}", self.reconcile_once(input, "2026-01-01T00:00:00Z").1);
+        panic!(
+            "actions are left: {:#?}",
+            self.reconcile_once(input, "2026-01-01T00:00:00Z").1
+        );
     }
 
-    pub(crate) fn apply_actions(&mut self, actions: &[Action], observed: &ObservedObjects, now: &str) {
+    pub(crate) fn apply_actions(
+        &mut self,
+        actions: &[Action],
+        observed: &ObservedObjects,
+        now: &str,
+    ) {
         let now = Time(now.parse().unwrap());
         for action in actions {
             let key = action.object().to_string();
             if let Some(patch) = render(action, observed, &now) {
                 validate(&patch.body);
-                self.apply(&patch.object.to_string(), names::FIELD_MANAGER, patch.status, patch.body);
+                self.apply(
+                    &patch.object.to_string(),
+                    names::FIELD_MANAGER,
+                    patch.status,
+                    patch.body,
+                );
             } else {
-                let Action::Delete { uid, .. } = action else { panic!("{action:?} has no body") };
-                assert!(self.get(&key).is_none_or(|live| live["metadata"]["uid"] == *uid), "{key}");
+                let Action::Delete { uid, .. } = action else {
+                    panic!("{action:?} has no body")
+                };
+                assert!(
+                    self.get(&key)
+                        .is_none_or(|live| live["metadata"]["uid"] == *uid),
+                    "{key}"
+                );
                 self.delete(&key);
             }
         }
@@ -69,8 +94,12 @@ impl Store {
 fn validate(body: &Value) {
     for (key, value) in body["metadata"]["labels"].as_object().into_iter().flatten() {
         let label = BTreeMap::from([(key.clone(), value.as_str().unwrap().to_owned())]);
-        let marker = key == names::DIRECT || (key == names::MANAGED_BY && value == names::MANAGED_BY_VALUE);
-        assert!(marker || metadata::importable_labels(&label) == label, "{key}: {value}");
+        let marker =
+            key == names::DIRECT || (key == names::MANAGED_BY && value == names::MANAGED_BY_VALUE);
+        assert!(
+            marker || metadata::importable_labels(&label) == label,
+            "{key}: {value}"
+        );
     }
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let (ports, endpoints) = match body["kind"].as_str() {
@@ -78,11 +107,24 @@ fn validate(body: &Value) {
         Some("EndpointSlice") => (list(&body["ports"]), list(&body["endpoints"])),
         _ => return,
     };
-    let names: BTreeSet<&str> = ports.iter().filter_map(|port| port["name"].as_str()).collect();
-    assert_eq!(names.len(), ports.len(), "port names must be unique: {body}");
+    let names: BTreeSet<&str> = ports
+        .iter()
+        .filter_map(|port| port["name"].as_str())
+        .collect();
+    assert_eq!(
+        names.len(),
+        ports.len(),
+        "port names must be unique: {body}"
+    );
     assert!(endpoints.len() <= 1_000, "{}", endpoints.len());
-    for address in endpoints.iter().flat_map(|endpoint| list(&endpoint["addresses"])) {
+    for address in endpoints
+        .iter()
+        .flat_map(|endpoint| list(&endpoint["addresses"]))
+    {
         let address: IpAddr = address.as_str().unwrap().parse().unwrap();
-        assert!(!address.is_loopback() && !address.is_unspecified(), "{address}");
+        assert!(
+            !address.is_loopback() && !address.is_unspecified(),
+            "{address}"
+        );
     }
 }

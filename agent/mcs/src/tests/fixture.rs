@@ -10,8 +10,8 @@ use agent_imports::pod_access::{PodAccess, ServiceAccess};
 use agent_imports::{PlanConfig, VipView};
 use federation_model::export::{InternalTrafficPolicy, Protocol, SessionAffinity};
 use federation_model::{
-    Cluster, ClusterId, Endpoint, Export, ExportKind, ExportScope, FederationView, IpFamily, Lease, Revision,
-    ServiceId, ServicePort, UnixMillis, VipRanges, Zone, testing,
+    Cluster, ClusterId, Endpoint, Export, ExportKind, ExportScope, FederationView, IpFamily, Lease,
+    Revision, ServiceId, ServicePort, UnixMillis, VipRanges, Zone, testing,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -117,10 +117,19 @@ pub(crate) fn setup(yaml: &str) -> (Input, Store) {
 /// The federation's view and the local view.
 pub(crate) fn views(federation: &Federation) -> (FederationView, LocalView) {
     let here: ClusterId = HERE.parse().unwrap();
-    let mut view = FederationView { revision: Revision(7), ..FederationView::default() };
+    let mut view = FederationView {
+        revision: Revision(7),
+        ..FederationView::default()
+    };
     let mut local = LocalView::default();
-    let exporters = federation.exports.iter().map(|export| export.cluster.clone());
-    for id in exporters.chain([here.clone()]).chain(federation.expired.iter().cloned()) {
+    let exporters = federation
+        .exports
+        .iter()
+        .map(|export| export.cluster.clone());
+    for id in exporters
+        .chain([here.clone()])
+        .chain(federation.expired.iter().cloned())
+    {
         let expired = federation.expired.contains(&id);
         let cluster = cluster(&id, expired);
         view.clusters.insert(id, cluster);
@@ -136,9 +145,20 @@ pub(crate) fn views(federation: &Federation) -> (FederationView, LocalView) {
             Arc::make_mut(exporters).insert(spec.cluster.clone(), Arc::new(export));
         }
     }
-    local.invalid = federation.invalid.iter().map(|(id, text)| (id.clone(), invalid_export(text))).collect();
-    let with_vip = view.exports.keys().filter(|id| !federation.without_vip.contains(*id)).cloned();
-    view.vips = with_vip.zip(0..).map(|(id, index)| (id, VipRanges::DEFAULT.nth(index).unwrap())).collect();
+    local.invalid = federation
+        .invalid
+        .iter()
+        .map(|(id, text)| (id.clone(), invalid_export(text)))
+        .collect();
+    let with_vip = view
+        .exports
+        .keys()
+        .filter(|id| !federation.without_vip.contains(*id))
+        .cloned();
+    view.vips = with_vip
+        .zip(0..)
+        .map(|(id, index)| (id, VipRanges::DEFAULT.nth(index).unwrap()))
+        .collect();
     if federation.not_a_member {
         view.clusters.remove(&here);
     }
@@ -148,12 +168,21 @@ pub(crate) fn views(federation: &Federation) -> (FederationView, LocalView) {
 pub(crate) fn input(federation: &Federation) -> Input {
     let here: ClusterId = HERE.parse().unwrap();
     let (mut view, local) = views(federation);
-    let all = view.exports.values().flat_map(|exporters| exporters.values());
+    let all = view
+        .exports
+        .values()
+        .flat_map(|exporters| exporters.values());
     let mut ports = EgressPorts::new(PortRange::default());
     ports.assign(
         all.flat_map(|export| {
-            let forwarded = export.ports.iter().filter(|port| port.protocol != Protocol::Sctp);
-            forwarded.map(|port| ServicePortId { service: export.service.clone(), port: port.port })
+            let forwarded = export
+                .ports
+                .iter()
+                .filter(|port| port.protocol != Protocol::Sctp);
+            forwarded.map(|port| ServicePortId {
+                service: export.service.clone(),
+                port: port.port,
+            })
         }),
         &Default::default(),
     );
@@ -165,10 +194,17 @@ pub(crate) fn input(federation: &Federation) -> Input {
         given => given.to_vec(),
     };
     // Imports with session affinity list the address that Kubernetes assigns.
-    let assigned =
-        ServiceAccess { cluster_ips: vec!["10.96.0.9".parse().unwrap()], ..ServiceAccess::default() };
-    let sticky = federation.exports.iter().filter(|export| export.affinity.is_some());
-    let services = sticky.map(|export| (export.service.clone(), assigned.clone())).collect();
+    let assigned = ServiceAccess {
+        cluster_ips: vec!["10.96.0.9".parse().unwrap()],
+        ..ServiceAccess::default()
+    };
+    let sticky = federation
+        .exports
+        .iter()
+        .filter(|export| export.affinity.is_some());
+    let services = sticky
+        .map(|export| (export.service.clone(), assigned.clone()))
+        .collect();
     Input {
         plan: Arc::new(PlanConfig {
             trust_domain: "east.example".parse().unwrap(),
@@ -177,16 +213,26 @@ pub(crate) fn input(federation: &Federation) -> Input {
             vip_view: VipView::unmapped(),
             listen_ports: None,
             namespaces: None,
-            pod_access: PodAccess { services, ..PodAccess::default() },
+            pod_access: PodAccess {
+                services,
+                ..PodAccess::default()
+            },
             paths: agent_imports::LocalPaths::default(),
         }),
         clusterset: "example".parse().unwrap(),
         families,
         catalog: CatalogBuilder::default().build(&here, &view, &local, !federation.cached),
         publish_states: Arc::new(
-            federation.publish_states.iter().map(|(id, text)| (id.clone(), publish_state(text))).collect(),
+            federation
+                .publish_states
+                .iter()
+                .map(|(id, text)| (id.clone(), publish_state(text)))
+                .collect(),
         ),
-        gateways: federation.gateways.clone().unwrap_or_else(|| ["10.9.0.1".parse().unwrap()].into()),
+        gateways: federation
+            .gateways
+            .clone()
+            .unwrap_or_else(|| ["10.9.0.1".parse().unwrap()].into()),
         listen_ports: ports.ports(),
         direct: Arc::default(),
     }
@@ -202,9 +248,10 @@ fn publish_state(text: &str) -> PublishState {
 
 fn invalid_export(text: &str) -> InvalidExport {
     match text.split_once(": ") {
-        Some((field, problem)) => {
-            InvalidExport::Field { field: field.to_owned(), problem: problem.to_owned() }
-        }
+        Some((field, problem)) => InvalidExport::Field {
+            field: field.to_owned(),
+            problem: problem.to_owned(),
+        },
         None if text == "NoService" => InvalidExport::NoService,
         None => InvalidExport::InvalidServiceType,
     }
@@ -224,7 +271,11 @@ fn export(spec: &ExportSpec) -> Export {
     Export {
         service: spec.service.clone(),
         first_seen: UnixMillis(spec.age),
-        kind: if spec.headless { ExportKind::Headless } else { ExportKind::ClusterSetIp },
+        kind: if spec.headless {
+            ExportKind::Headless
+        } else {
+            ExportKind::ClusterSetIp
+        },
         ports: spec.ports.iter().map(|text| port(text)).collect(),
         session_affinity: match spec.affinity {
             None => SessionAffinity::None,
@@ -238,7 +289,10 @@ fn export(spec: &ExportSpec) -> Export {
         ip_families: spec.families.clone(),
         labels: spec.labels.clone(),
         annotations: spec.annotations.clone(),
-        scope: spec.scope.clone().map_or(ExportScope::All, ExportScope::Clusters),
+        scope: spec
+            .scope
+            .clone()
+            .map_or(ExportScope::All, ExportScope::Clusters),
         localities: vec![testing::locality(ready, 1)],
         endpoints: spec.endpoints.iter().map(endpoint).collect(),
         ..testing::export(spec.cluster.as_str(), "demo/echo")
@@ -261,7 +315,10 @@ fn port(text: &str) -> ServicePort {
     let known = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
     ServicePort {
         name: (!name.is_empty()).then(|| name.parse().unwrap()),
-        protocol: known.into_iter().find(|known| known.as_str() == protocol).unwrap(),
+        protocol: known
+            .into_iter()
+            .find(|known| known.as_str() == protocol)
+            .unwrap(),
         app_protocol: None,
         port: number.parse().unwrap(),
     }

@@ -33,7 +33,11 @@ fn writes(yaml: &str) -> String {
                     let _ = writeln!(text, "delete {}", action.object());
                 }
                 Some(patch) => {
-                    let what = if patch.status { "apply the status of" } else { "apply" };
+                    let what = if patch.status {
+                        "apply the status of"
+                    } else {
+                        "apply"
+                    };
                     let _ = writeln!(text, "{what} {}", patch.object);
                     let body = serde_saphyr::to_string(&patch.body).unwrap();
                     for line in body.lines() {
@@ -43,10 +47,15 @@ fn writes(yaml: &str) -> String {
             }
             if let Action::ApplyExportStatus { id, conditions } = action {
                 let existing = observed.exports[id].content.iter().flatten();
-                for event in export_events(existing.map(|observed| &observed.condition), conditions) {
+                for event in export_events(existing.map(|observed| &observed.condition), conditions)
+                {
                     let kind = event.kind.as_str();
                     let about = Object::Export(id.clone());
-                    let _ = writeln!(text, "event {kind} on {about}: {}: {}", event.reason, event.message);
+                    let _ = writeln!(
+                        text,
+                        "event {kind} on {about}: {}: {}",
+                        event.reason, event.message
+                    );
                 }
             }
         }

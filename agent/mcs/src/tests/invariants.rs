@@ -16,57 +16,107 @@ use crate::{desired_objects, diff, unmanaged_objects};
 
 const CLUSTERS: [&str; 3] = ["east", "south", "west"];
 const SERVICES: [&str; 5] = ["demo/a", "demo/b", "demo/c", "other/a", "nowhere/a"];
-const PORTS: [&str; 6] = [":80/TCP", "http:80/TCP", "http:81/TCP", "dns:53/UDP", "p80:443/TCP", "x:80/UDP"];
+const PORTS: [&str; 6] = [
+    ":80/TCP",
+    "http:80/TCP",
+    "http:81/TCP",
+    "dns:53/UDP",
+    "p80:443/TCP",
+    "x:80/UDP",
+];
 /// The last two are invalid.
-const KEYS: [&str; 5] = ["team", "example.com/team", "app.kubernetes.io/managed-by", "-no", "no spaces"];
+const KEYS: [&str; 5] = [
+    "team",
+    "example.com/team",
+    "app.kubernetes.io/managed-by",
+    "-no",
+    "no spaces",
+];
 
 fn export() -> impl Strategy<Value = ExportSpec> {
-    let shape = (0..3usize, 0..5usize, 0..3u64, prop::bool::weighted(0.3), btree_set(0..6usize, 0..4));
-    let flags =
-        (any::<bool>(), option::of(5..7u32), any::<bool>(), option::of(Just("PreferClose".to_owned())));
-    let metadata =
-        || btree_map(prop::sample::select(&KEYS[..]), prop::sample::select(&["", "a", "-"][..]), 0..3);
+    let shape = (
+        0..3usize,
+        0..5usize,
+        0..3u64,
+        prop::bool::weighted(0.3),
+        btree_set(0..6usize, 0..4),
+    );
+    let flags = (
+        any::<bool>(),
+        option::of(5..7u32),
+        any::<bool>(),
+        option::of(Just("PreferClose".to_owned())),
+    );
+    let metadata = || {
+        btree_map(
+            prop::sample::select(&KEYS[..]),
+            prop::sample::select(&["", "a", "-"][..]),
+            0..3,
+        )
+    };
     let scope = option::weighted(0.2, btree_set(0..3usize, 0..3));
     let own = (prop::bool::weighted(0.2), prop::bool::weighted(0.2));
     let endpoints = vec((0..4u8, any::<bool>(), any::<bool>()), 0..4);
-    (shape, flags, (metadata(), metadata()), scope, own, endpoints).prop_map(
-        |((cluster, service, age, headless, ports), flags, maps, scope, own, endpoints)| {
-            let text = |map: BTreeMap<&str, &str>| {
-                map.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
-            };
-            let (not_ready, affinity, local, distribution) = flags;
-            ExportSpec {
-                cluster: CLUSTERS[cluster].parse().unwrap(),
-                service: SERVICES[service].parse().unwrap(),
-                age,
-                headless,
-                ports: ports.into_iter().map(|port| PORTS[port].to_owned()).collect(),
-                not_ready,
-                affinity,
-                local,
-                distribution,
-                families: if local { [IpFamily::IPv4].into() } else { BTreeSet::new() },
-                labels: text(maps.0),
-                annotations: text(maps.1),
-                scope: scope.map(|named| named.into_iter().map(|c| CLUSTERS[c].parse().unwrap()).collect()),
-                not_sent: own.0,
-                withdrawn: own.1,
-                endpoints: endpoints
-                    .into_iter()
-                    .map(|(last, six, not_ready)| EndpointSpec {
-                        address: if six {
-                            ([0xfd00, 0, 0, 0, 0, 0, 0, u16::from(last)]).into()
-                        } else {
-                            [if last == 3 { 127 } else { 10 }, 0, 0, last].into()
-                        },
-                        hostname: None,
-                        zone: None,
-                        not_ready,
-                    })
-                    .collect(),
-            }
-        },
+    (
+        shape,
+        flags,
+        (metadata(), metadata()),
+        scope,
+        own,
+        endpoints,
     )
+        .prop_map(
+            |((cluster, service, age, headless, ports), flags, maps, scope, own, endpoints)| {
+                let text = |map: BTreeMap<&str, &str>| {
+                    map.into_iter()
+                        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                        .collect()
+                };
+                let (not_ready, affinity, local, distribution) = flags;
+                ExportSpec {
+                    cluster: CLUSTERS[cluster].parse().unwrap(),
+                    service: SERVICES[service].parse().unwrap(),
+                    age,
+                    headless,
+                    ports: ports
+                        .into_iter()
+                        .map(|port| PORTS[port].to_owned())
+                        .collect(),
+                    not_ready,
+                    affinity,
+                    local,
+                    distribution,
+                    families: if local {
+                        [IpFamily::IPv4].into()
+                    } else {
+                        BTreeSet::new()
+                    },
+                    labels: text(maps.0),
+                    annotations: text(maps.1),
+                    scope: scope.map(|named| {
+                        named
+                            .into_iter()
+                            .map(|c| CLUSTERS[c].parse().unwrap())
+                            .collect()
+                    }),
+                    not_sent: own.0,
+                    withdrawn: own.1,
+                    endpoints: endpoints
+                        .into_iter()
+                        .map(|(last, six, not_ready)| EndpointSpec {
+                            address: if six {
+                                ([0xfd00, 0, 0, 0, 0, 0, 0, u16::from(last)]).into()
+                            } else {
+                                [if last == 3 { 127 } else { 10 }, 0, 0, last].into()
+                            },
+                            hostname: None,
+                            zone: None,
+                            not_ready,
+                        })
+                        .collect(),
+                }
+            },
+        )
 }
 
 fn federation() -> impl Strategy<Value = Federation> {
@@ -76,18 +126,41 @@ fn federation() -> impl Strategy<Value = Federation> {
         vec![IpFamily::IPv6],
         vec![IpFamily::IPv6, IpFamily::IPv4],
     ]);
-    let gateways = btree_set(prop::sample::select(&["10.9.0.1", "10.9.0.2", "fd00:9::1"][..]), 0..3);
-    let flags = (prop::bool::weighted(0.1), prop::bool::weighted(0.1), prop::bool::weighted(0.2));
+    let gateways = btree_set(
+        prop::sample::select(&["10.9.0.1", "10.9.0.2", "fd00:9::1"][..]),
+        0..3,
+    );
+    let flags = (
+        prop::bool::weighted(0.1),
+        prop::bool::weighted(0.1),
+        prop::bool::weighted(0.2),
+    );
     (exports, families, gateways, flags).prop_map(|(exports, families, gateways, flags)| {
-        let services: BTreeSet<_> = exports.iter().map(|export| export.service.clone()).collect();
+        let services: BTreeSet<_> = exports
+            .iter()
+            .map(|export| export.service.clone())
+            .collect();
         Federation {
             exports: unique(exports),
             families,
-            gateways: Some(gateways.into_iter().map(|text| text.parse().unwrap()).collect()),
+            gateways: Some(
+                gateways
+                    .into_iter()
+                    .map(|text| text.parse().unwrap())
+                    .collect(),
+            ),
             unknown: flags.0,
             not_a_member: flags.1,
-            without_vip: if flags.2 { services.into_iter().take(1).collect() } else { BTreeSet::new() },
-            expired: if flags.2 { ["west".parse().unwrap()].into() } else { BTreeSet::new() },
+            without_vip: if flags.2 {
+                services.into_iter().take(1).collect()
+            } else {
+                BTreeSet::new()
+            },
+            expired: if flags.2 {
+                ["west".parse().unwrap()].into()
+            } else {
+                BTreeSet::new()
+            },
             ..Federation::default()
         }
     })
@@ -159,8 +232,15 @@ fn edit() -> impl Strategy<Value = (usize, Edit)> {
 }
 
 fn apply_edit(api: &mut Store, index: usize, edit: Edit) {
-    let keys: Vec<String> = api.objects.keys().filter(|key| !key.starts_with("Namespace")).cloned().collect();
-    let Some(key) = keys.get(index % keys.len().max(1)) else { return };
+    let keys: Vec<String> = api
+        .objects
+        .keys()
+        .filter(|key| !key.starts_with("Namespace"))
+        .cloned()
+        .collect();
+    let Some(key) = keys.get(index % keys.len().max(1)) else {
+        return;
+    };
     if let Edit::Remove = edit {
         return api.delete(key);
     }
@@ -207,10 +287,14 @@ fn api_server(federation: &Federation) -> Store {
     for name in ["demo", "other"] {
         api.put(json!({"kind": "Namespace", "metadata": {"name": name}}));
     }
-    let own = federation.exports.iter().filter(|export| export.cluster.as_str() == fixture::HERE);
+    let own = federation
+        .exports
+        .iter()
+        .filter(|export| export.cluster.as_str() == fixture::HERE);
     for export in own.filter(|export| !export.withdrawn) {
         let service = &export.service;
-        let metadata = json!({"name": service.name.as_str(), "namespace": service.namespace.as_str()});
+        let metadata =
+            json!({"name": service.name.as_str(), "namespace": service.namespace.as_str()});
         api.put(json!({"kind": "ServiceExport", "metadata": metadata}));
     }
     api
@@ -230,7 +314,8 @@ fn protected_objects(api: &Store) -> BTreeMap<String, Value> {
         let deleting = !stored["metadata"]["deletionTimestamp"].is_null();
         deleting || (stored["kind"] != "ServiceExport" && !is_managed(stored))
     });
-    kept.map(|(key, stored)| (key.clone(), stored.clone())).collect()
+    kept.map(|(key, stored)| (key.clone(), stored.clone()))
+        .collect()
 }
 
 proptest! {

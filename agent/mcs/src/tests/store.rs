@@ -50,20 +50,29 @@ impl Store {
     /// Creates or replaces an object. It gets a uid and a generation unless it has them.
     pub(crate) fn insert(&mut self, key: &str, mut value: Value) {
         let metadata = value["metadata"].as_object_mut().unwrap();
-        metadata.entry("uid").or_insert_with(|| format!("uid-{}", self.events.len() + 1).into());
+        metadata
+            .entry("uid")
+            .or_insert_with(|| format!("uid-{}", self.events.len() + 1).into());
         metadata.entry("generation").or_insert_with(|| 1.into());
-        let event = if self.objects.contains_key(key) { "MODIFIED" } else { "ADDED" };
+        let event = if self.objects.contains_key(key) {
+            "MODIFIED"
+        } else {
+            "ADDED"
+        };
         self.record(key, event, &mut value);
         self.objects.insert(key.to_owned(), value);
     }
 
     /// Changes an object, if it exists. It gets a new generation if more than status and metadata changed.
     pub(crate) fn change(&mut self, key: &str, change: impl FnOnce(&mut Value)) {
-        let Some(live) = self.objects.get(key) else { return };
+        let Some(live) = self.objects.get(key) else {
+            return;
+        };
         let mut value = live.clone();
         change(&mut value);
         if differ(live, &value, &["apiVersion", "metadata", "status"]) {
-            value["metadata"]["generation"] = json!(live["metadata"]["generation"].as_i64().unwrap() + 1);
+            value["metadata"]["generation"] =
+                json!(live["metadata"]["generation"].as_i64().unwrap() + 1);
         }
         if differ(live, &value, &["metadata"])
             || differ(&live["metadata"], &value["metadata"], &["managedFields"])
@@ -74,7 +83,9 @@ impl Store {
 
     /// Server-side apply of an object, or of its status.
     pub(crate) fn apply(&mut self, key: &str, manager: &str, status: bool, mut body: Value) {
-        let last = self.applied.insert((key.to_owned(), manager.to_owned(), status), body.clone());
+        let last = self
+            .applied
+            .insert((key.to_owned(), manager.to_owned(), status), body.clone());
         let is_service = body["kind"] == "Service";
         if !self.objects.contains_key(key) {
             assert!(!status, "status of {key}, which does not exist");
@@ -88,7 +99,10 @@ impl Store {
         }
         self.change(key, |value| {
             merge(value, &last.unwrap_or_default(), &body, "", is_service);
-            let mut fields = value["metadata"]["managedFields"].as_array().cloned().unwrap_or_default();
+            let mut fields = value["metadata"]["managedFields"]
+                .as_array()
+                .cloned()
+                .unwrap_or_default();
             fields.retain(|field| field["manager"] != manager);
             fields.push(json!({"manager": manager, "time": "2026-01-01T00:00:00Z"}));
             value["metadata"]["managedFields"] = fields.into();
@@ -97,16 +111,23 @@ impl Store {
 
     /// Deletes an object, but not those that it owns.
     pub(crate) fn remove(&mut self, key: &str) {
-        let Some(mut value) = self.objects.remove(key) else { return };
+        let Some(mut value) = self.objects.remove(key) else {
+            return;
+        };
         self.applied.retain(|(applied, ..), _| applied != key);
         self.record(key, "DELETED", &mut value);
     }
 
     /// Deletes an object and those that it owns.
     pub(crate) fn delete(&mut self, key: &str) {
-        let Some(deleted) = self.objects.get(key) else { return };
+        let Some(deleted) = self.objects.get(key) else {
+            return;
+        };
         let owned = self.objects.iter().filter(|(_, value)| {
-            let mut owners = value["metadata"]["ownerReferences"].as_array().into_iter().flatten();
+            let mut owners = value["metadata"]["ownerReferences"]
+                .as_array()
+                .into_iter()
+                .flatten();
             self.collects_garbage && owners.any(|owner| owner["uid"] == deleted["metadata"]["uid"])
         });
         let owned: Vec<String> = owned.map(|(key, _)| key.clone()).collect();
@@ -129,7 +150,9 @@ impl Store {
         for value in self.objects.values() {
             match value["kind"].as_str().unwrap_or_default() {
                 "Namespace" if value["metadata"]["deletionTimestamp"].is_null() => {
-                    observed.namespaces.insert(value["metadata"]["name"].as_str().unwrap().parse().unwrap());
+                    observed
+                        .namespaces
+                        .insert(value["metadata"]["name"].as_str().unwrap().parse().unwrap());
                 }
                 "ServiceExport" => observed.exports.extend(parse::export(&decode(value))),
                 "ServiceImport" => observed.imports.extend(parse::import(&decode(value))),
@@ -148,7 +171,9 @@ fn decode<T: DeserializeOwned>(value: &Value) -> T {
 }
 
 fn differ(one: &Value, other: &Value, ignored: &[&str]) -> bool {
-    let mut keys = [one, other].into_iter().flat_map(|value| value.as_object().unwrap().keys());
+    let mut keys = [one, other]
+        .into_iter()
+        .flat_map(|value| value.as_object().unwrap().keys());
     keys.any(|key| !ignored.contains(&key.as_str()) && one.get(key) != other.get(key))
 }
 
@@ -156,11 +181,16 @@ fn differ(one: &Value, other: &Value, ignored: &[&str]) -> bool {
 fn merge(live: &mut Value, last: &Value, new: &Value, field: &str, service: bool) {
     match (&mut *live, new) {
         (Value::Object(map), Value::Object(new)) => {
-            for (key, last) in
-                last.as_object().into_iter().flatten().filter(|(key, _)| !new.contains_key(*key))
+            for (key, last) in last
+                .as_object()
+                .into_iter()
+                .flatten()
+                .filter(|(key, _)| !new.contains_key(*key))
             {
                 // Fields of other managers keep an object alive.
-                let Some(mut rest) = map.remove(key) else { continue };
+                let Some(mut rest) = map.remove(key) else {
+                    continue;
+                };
                 merge(&mut rest, last, &json!({}), key, service);
                 if rest != json!({}) {
                     map.insert(key.clone(), rest);
@@ -173,9 +203,17 @@ fn merge(live: &mut Value, last: &Value, new: &Value, field: &str, service: bool
         }
         (Value::Array(items), Value::Array(new)) if !list_keys(field, service).is_empty() => {
             let keys = list_keys(field, service);
-            let key = |item: &Value| -> Vec<Value> { keys.iter().map(|key| item[key].clone()).collect() };
-            let find = |items: &[Value], item: &Value| items.iter().position(|other| key(other) == key(item));
-            for removed in last.as_array().into_iter().flatten().filter(|item| find(new, item).is_none()) {
+            let key =
+                |item: &Value| -> Vec<Value> { keys.iter().map(|key| item[key].clone()).collect() };
+            let find = |items: &[Value], item: &Value| {
+                items.iter().position(|other| key(other) == key(item))
+            };
+            for removed in last
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter(|item| find(new, item).is_none())
+            {
                 if let Some(at) = find(items, removed) {
                     items.remove(at);
                 }
@@ -184,7 +222,13 @@ fn merge(live: &mut Value, last: &Value, new: &Value, field: &str, service: bool
                 match find(items, item) {
                     Some(at) => {
                         let last = last.as_array().and_then(|last| last.get(find(last, item)?));
-                        merge(&mut items[at], last.unwrap_or(&Value::Null), item, "", service);
+                        merge(
+                            &mut items[at],
+                            last.unwrap_or(&Value::Null),
+                            item,
+                            "",
+                            service,
+                        );
                     }
                     None => items.push(item.clone()),
                 }

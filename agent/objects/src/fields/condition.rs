@@ -35,9 +35,17 @@ impl Condition {
                 None => (positive, None),
             };
             let (is_inverted, path) = (path.ends_with('!'), path.trim_end_matches([' ', '!']));
-            Ok(Clause { is_negated: positive != text, path, is_inverted, pattern })
+            Ok(Clause {
+                is_negated: positive != text,
+                path,
+                is_inverted,
+                pattern,
+            })
         };
-        text.split(" and ").map(clause).collect::<Result<_, _>>().map(Self)
+        text.split(" and ")
+            .map(clause)
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 
     /// For a list, one item must fulfill all clauses.
@@ -45,9 +53,11 @@ impl Condition {
         if self.0.is_empty() {
             return !is_default(scope.value);
         }
-        items(scope.value)
-            .iter()
-            .any(|value| self.0.iter().all(|clause| clause.holds(Scope { value, ..scope })))
+        items(scope.value).iter().any(|value| {
+            self.0
+                .iter()
+                .all(|clause| clause.holds(Scope { value, ..scope }))
+        })
     }
 }
 

@@ -58,7 +58,11 @@ impl Row {
             Status::Ignored => "has no effect",
             Status::Unsupported => NOT_SUPPORTED,
         };
-        if self.text.is_empty() { effect.to_owned() } else { format!("{effect}. {}", self.text) }
+        if self.text.is_empty() {
+            effect.to_owned()
+        } else {
+            format!("{effect}. {}", self.text)
+        }
     }
 }
 
@@ -74,7 +78,10 @@ impl Field {
         name: &str,
         sections: &Sections,
     ) -> Result<(), String> {
-        for (path, entry) in sections.get(name).ok_or_else(|| format!("[{name}] is missing"))? {
+        for (path, entry) in sections
+            .get(name)
+            .ok_or_else(|| format!("[{name}] is missing"))?
+        {
             let path = [prefix, path.as_slice()].concat();
             match entry {
                 Entry::Row(row) => self.add_row(&path, row),
@@ -95,15 +102,24 @@ impl Field {
 
 fn parse(files: &[&'static str]) -> Result<BTreeMap<&'static str, Field>, String> {
     let (mut sections, mut section) = (Sections::new(), "");
-    for line in
-        files.iter().copied().flat_map(str::lines).filter(|line| !line.is_empty() && !line.starts_with('#'))
+    for line in files
+        .iter()
+        .copied()
+        .flat_map(str::lines)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
     {
-        if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        if let Some(name) = line
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'))
+        {
             section = name;
             continue;
         }
         let (fields, entry) = parse_line(line).ok_or_else(|| format!("invalid row: {line}"))?;
-        sections.entry(section).or_default().extend(paths(fields).map(|path| (path, entry.clone())));
+        sections
+            .entry(section)
+            .or_default()
+            .extend(paths(fields).map(|path| (path, entry.clone())));
     }
     let mut kinds = BTreeMap::new();
     for &name in sections.keys() {
@@ -131,14 +147,25 @@ fn parse_line(line: &'static str) -> Option<(&'static str, Entry)> {
         "unsupported" => Status::Unsupported,
         _ => return None,
     };
-    Some((fields, Entry::Row(Row { status, condition, text })))
+    Some((
+        fields,
+        Entry::Row(Row {
+            status,
+            condition,
+            text,
+        }),
+    ))
 }
 
 /// `a.b, c` means `a.b` and `a.c`.
 fn paths(fields: &'static str) -> impl Iterator<Item = Vec<&'static str>> {
     let first = fields.split_once(", ").map_or(fields, |(first, _)| first);
     let (parent, names) = fields.split_at(first.rfind('.').unwrap_or(0));
-    names
-        .split(", ")
-        .map(move |name| parent.split('.').chain(name.split('.')).filter(|step| !step.is_empty()).collect())
+    names.split(", ").map(move |name| {
+        parent
+            .split('.')
+            .chain(name.split('.'))
+            .filter(|step| !step.is_empty())
+            .collect()
+    })
 }

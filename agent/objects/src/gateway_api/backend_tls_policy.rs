@@ -90,9 +90,16 @@ impl From<&AltName> for SubjectName {
 }
 
 impl Kind for BackendTlsPolicy {
-    const RESOURCE: Resource = resource("BackendTLSPolicy", "BackendTLSPolicies", &["v1", "v1alpha3"]);
+    const RESOURCE: Resource = resource(
+        "BackendTLSPolicy",
+        "BackendTLSPolicies",
+        &["v1", "v1alpha3"],
+    );
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        Ok(Self { spec: document.spec()?, state: ObjectState::read(document)? })
+        Ok(Self {
+            spec: document.spec()?,
+            state: ObjectState::read(document)?,
+        })
     }
 }

@@ -104,12 +104,19 @@ impl TryFrom<TargetFields> for BackendObjectReference {
     type Error = String;
 
     fn try_from(fields: TargetFields) -> Result<Self, String> {
-        let (group, kind) = (fields.group.unwrap_or_default(), fields.kind.as_deref().unwrap_or("Service"));
+        let (group, kind) = (
+            fields.group.unwrap_or_default(),
+            fields.kind.as_deref().unwrap_or("Service"),
+        );
         let name = backend(&group, kind, &fields.name)?;
         if matches!(name, Some(BackendName::Service(Domain::Cluster, _))) && fields.port.is_none() {
             return Err("port is required for a Service".to_owned());
         }
-        Ok(Self { name, namespace: fields.namespace, port: fields.port })
+        Ok(Self {
+            name,
+            namespace: fields.namespace,
+            port: fields.port,
+        })
     }
 }
 
@@ -117,9 +124,23 @@ impl TryFrom<StreamBackendFields> for StreamBackend {
     type Error = String;
 
     fn try_from(fields: StreamBackendFields) -> Result<Self, String> {
-        let StreamBackendFields { group, kind, name, namespace, port, weight } = fields;
+        let StreamBackendFields {
+            group,
+            kind,
+            name,
+            namespace,
+            port,
+            weight,
+        } = fields;
         Ok(Self {
-            target: TargetFields { group, kind, name, namespace, port }.try_into()?,
+            target: TargetFields {
+                group,
+                kind,
+                name,
+                namespace,
+                port,
+            }
+            .try_into()?,
             weight: checked(weight)?,
         })
     }
@@ -142,18 +163,45 @@ impl TryFrom<BackendFields> for RouteBackendRef {
     type Error = String;
 
     fn try_from(fields: BackendFields) -> Result<Self, String> {
-        let BackendFields { group, kind, name, namespace, port, weight, filters } = fields;
-        let target = BackendObjectReference::try_from(TargetFields { group, kind, name, namespace, port })?;
+        let BackendFields {
+            group,
+            kind,
+            name,
+            namespace,
+            port,
+            weight,
+            filters,
+        } = fields;
+        let target = BackendObjectReference::try_from(TargetFields {
+            group,
+            kind,
+            name,
+            namespace,
+            port,
+        })?;
         let weight = checked(weight)?;
-        let Filters { request, response, redirect: None, rewrite: None, cors: None, mirrors } = filters
+        let Filters {
+            request,
+            response,
+            redirect: None,
+            rewrite: None,
+            cors: None,
+            mirrors,
+        } = filters
         else {
             return Err(ONLY_HEADERS.to_owned());
         };
         if !mirrors.is_empty() {
             return Err(ONLY_HEADERS.to_owned());
         }
-        let changes = |filter: Option<HeaderModifier>| filter.map(|filter| filter.0).unwrap_or_default();
-        Ok(Self { target, weight, request: changes(request), response: changes(response) })
+        let changes =
+            |filter: Option<HeaderModifier>| filter.map(|filter| filter.0).unwrap_or_default();
+        Ok(Self {
+            target,
+            weight,
+            request: changes(request),
+            response: changes(response),
+        })
     }
 }
 
@@ -167,14 +215,21 @@ impl TryFrom<MirrorFields> for Mirror {
         let (part, whole) = match (fields.percent, fields.fraction) {
             (None, None) => (1, 1),
             (Some(percent), None) => (percent, 100),
-            (None, Some(Fraction { numerator, denominator })) => (numerator, denominator.unwrap_or(100)),
+            (
+                None,
+                Some(Fraction {
+                    numerator,
+                    denominator,
+                }),
+            ) => (numerator, denominator.unwrap_or(100)),
             (Some(_), Some(_)) => return Err("must not have both percent and fraction"),
         };
         let millionths = (u64::from(part) * 1_000_000).checked_div(whole.into());
         match millionths.and_then(|millionths| u32::try_from(millionths).ok()) {
-            Some(millionths) if part <= whole => {
-                Ok(Self { target: fields.backend_ref, share: Share { millionths } })
-            }
+            Some(millionths) if part <= whole => Ok(Self {
+                target: fields.backend_ref,
+                share: Share { millionths },
+            }),
             _ => Err("must mirror between 0 and 100 percent of the requests"),
         }
     }
@@ -182,21 +237,42 @@ impl TryFrom<MirrorFields> for Mirror {
 
 impl BackendObjectReference {
     fn resolve(self, own: &Namespace) -> Option<Destination> {
-        let service = self.name?.in_namespace(self.namespace.unwrap_or_else(|| own.clone()));
-        Some(Destination { service, port: self.port, subset: None, route_namespace: Some(own.clone()) })
+        let service = self
+            .name?
+            .in_namespace(self.namespace.unwrap_or_else(|| own.clone()));
+        Some(Destination {
+            service,
+            port: self.port,
+            subset: None,
+            route_namespace: Some(own.clone()),
+        })
     }
 }
 
 impl RouteBackendRef {
     pub(super) fn resolve(self, own: &Namespace) -> WeightedDestination {
-        let Self { target, weight, request, response } = self;
-        WeightedDestination { to: target.resolve(own), weight, request, response, host: None }
+        let Self {
+            target,
+            weight,
+            request,
+            response,
+        } = self;
+        WeightedDestination {
+            to: target.resolve(own),
+            weight,
+            request,
+            response,
+            host: None,
+        }
     }
 }
 
 impl Mirror {
     /// `None` if the kind of the destination is not supported.
     pub(super) fn resolve(self, own: &Namespace) -> Option<agent_policy::Mirror> {
-        Some(agent_policy::Mirror { to: self.target.resolve(own)?, share: self.share })
+        Some(agent_policy::Mirror {
+            to: self.target.resolve(own)?,
+            share: self.share,
+        })
     }
 }

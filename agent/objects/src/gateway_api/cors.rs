@@ -69,10 +69,17 @@ impl TryFrom<String> for Origin {
         if text == "*" {
             return regex(".*".to_owned()).map(|pattern| Self(Text::Regex(pattern)));
         }
-        let invalid = || format!("{:?} is not an origin such as https://example.com", checks::short(&text));
+        let invalid = || {
+            format!(
+                "{:?} is not an origin such as https://example.com",
+                checks::short(&text)
+            )
+        };
         let origin = text.to_ascii_lowercase();
         let (scheme, address) = origin.split_once("://").ok_or_else(invalid)?;
-        let (host, port) = address.split_once(':').map_or((address, None), |(host, port)| (host, Some(port)));
+        let (host, port) = address
+            .split_once(':')
+            .map_or((address, None), |(host, port)| (host, Some(port)));
         let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '*');
         let is_host = (1..=253).contains(&host.len()) && host.chars().all(allowed);
         let is_port = port.is_none_or(|port| port.parse::<u16>().is_ok_and(|port| port != 0));
@@ -81,10 +88,14 @@ impl TryFrom<String> for Origin {
         }
         // Browsers leave out the usual port.
         let usual = if scheme == "http" { "80" } else { "443" };
-        let port = port.filter(|port| *port != usual).map(|port| format!(":{port}")).unwrap_or_default();
+        let port = port
+            .filter(|port| *port != usual)
+            .map(|port| format!(":{port}"))
+            .unwrap_or_default();
         if host.contains('*') {
             let host = host.replace('.', r"\.").replace('*', "[^/:]+");
-            return regex(format!("{scheme}://{host}{port}")).map(|pattern| Self(Text::Regex(pattern)));
+            return regex(format!("{scheme}://{host}{port}"))
+                .map(|pattern| Self(Text::Regex(pattern)));
         }
         Ok(Self(Text::Exact(format!("{scheme}://{host}{port}"))))
     }
@@ -92,8 +103,12 @@ impl TryFrom<String> for Origin {
 
 impl From<CorsFields> for Cors {
     fn from(fields: CorsFields) -> Self {
-        let names =
-            |List(names): List<Token, 64>| names.into_iter().map(|Token(name)| name).collect::<Vec<_>>();
+        let names = |List(names): List<Token, 64>| {
+            names
+                .into_iter()
+                .map(|Token(name)| name)
+                .collect::<Vec<_>>()
+        };
         let mut expose = names(fields.expose_headers);
         // Browsers then take `*` for a name, so that the API does not allow it in the response.
         expose.retain(|name| !(fields.allow_credentials && name == "*"));
@@ -103,8 +118,18 @@ impl From<CorsFields> for Cors {
             headers = vec!["*".to_owned()];
         }
         Self(agent_policy::Cors {
-            origins: fields.allow_origins.0.into_iter().map(|Origin(origin)| origin).collect(),
-            methods: fields.allow_methods.0.into_iter().map(|MethodOrAll(method)| method).collect(),
+            origins: fields
+                .allow_origins
+                .0
+                .into_iter()
+                .map(|Origin(origin)| origin)
+                .collect(),
+            methods: fields
+                .allow_methods
+                .0
+                .into_iter()
+                .map(|MethodOrAll(method)| method)
+                .collect(),
             headers,
             expose,
             max_age: Some(Duration::from_secs(fields.max_age.into())),

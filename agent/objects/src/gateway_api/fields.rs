@@ -64,7 +64,10 @@ impl TryFrom<String> for Token {
         if (1..=256).contains(&name.len()) && name.chars().all(allowed) {
             Ok(Self(name))
         } else {
-            Err(format!("{:?} is not the name of a header or parameter", checks::short(&name)))
+            Err(format!(
+                "{:?} is not the name of a header or parameter",
+                checks::short(&name)
+            ))
         }
     }
 }
@@ -74,7 +77,10 @@ impl TryFrom<String> for Value {
 
     fn try_from(value: String) -> Result<Self, String> {
         if !(1..=MAX_VALUE).contains(&value.len()) {
-            return Err(format!("has {} bytes; 1 to {MAX_VALUE} are allowed", value.len()));
+            return Err(format!(
+                "has {} bytes; 1 to {MAX_VALUE} are allowed",
+                value.len()
+            ));
         }
         match value.chars().find(|c| c.is_control() && *c != '\t') {
             Some(c) => Err(format!("has the control character {c:?}")),
@@ -96,12 +102,17 @@ impl TryFrom<String> for Method {
     type Error = String;
 
     fn try_from(method: String) -> Result<Self, String> {
-        const METHODS: [&str; 9] =
-            ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH"];
+        const METHODS: [&str; 9] = [
+            "GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH",
+        ];
         if METHODS.contains(&method.as_str()) {
             return Ok(Self(method));
         }
-        Err(format!("{:?} is not one of the methods {}", checks::short(&method), METHODS.join(", ")))
+        Err(format!(
+            "{:?} is not one of the methods {}",
+            checks::short(&method),
+            METHODS.join(", ")
+        ))
     }
 }
 
@@ -120,14 +131,19 @@ impl TryFrom<String> for Time {
         let mut rest = text.as_str();
         let mut total = Duration::ZERO;
         for _ in 0..4 {
-            let Some((time, next)) = component(rest) else { break };
+            let Some((time, next)) = component(rest) else {
+                break;
+            };
             total += time;
             rest = next;
             if rest.is_empty() {
                 return Ok(Self(total));
             }
         }
-        Err(format!("{:?} is not a duration such as 1h30m, 10s or 500ms", checks::short(&text)))
+        Err(format!(
+            "{:?} is not a duration such as 1h30m, 10s or 500ms",
+            checks::short(&text)
+        ))
     }
 }
 
@@ -140,7 +156,10 @@ fn component(text: &str) -> Option<(Duration, &str)> {
     let number = digits.parse::<u64>().ok()?;
     let millis = [("ms", 1), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
     let unit = |(unit, millis): (&str, u64)| {
-        Some((Duration::from_millis(number * millis), rest.strip_prefix(unit)?))
+        Some((
+            Duration::from_millis(number * millis),
+            rest.strip_prefix(unit)?,
+        ))
     };
     millis.into_iter().find_map(unit)
 }
@@ -158,9 +177,25 @@ mod tests {
             ("100ms200ms300ms", 600),
             ("00060m", 3_600_000),
         ] {
-            assert_eq!(Time::try_from(text.to_owned()).unwrap().0, Duration::from_millis(millis), "{text}");
+            assert_eq!(
+                Time::try_from(text.to_owned()).unwrap().0,
+                Duration::from_millis(millis),
+                "{text}"
+            );
         }
-        for text in ["", "1", "1m1", "1d", "-1h", "1.5h", "100000s", "1s1s1s1s1s", "s", "1 s", "1é"] {
+        for text in [
+            "",
+            "1",
+            "1m1",
+            "1d",
+            "-1h",
+            "1.5h",
+            "100000s",
+            "1s1s1s1s1s",
+            "s",
+            "1 s",
+            "1é",
+        ] {
             assert!(Time::try_from(text.to_owned()).is_err(), "{text}");
         }
     }

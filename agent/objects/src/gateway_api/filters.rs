@@ -121,14 +121,22 @@ impl TryFrom<FilterFields> for Filter {
     fn try_from(fields: FilterFields) -> Result<Self, &'static str> {
         use FilterType as Type;
         let mut filters = [
-            fields.request_header_modifier.map(|filter| (Type::RequestHeaderModifier, Self::Request(filter))),
+            fields
+                .request_header_modifier
+                .map(|filter| (Type::RequestHeaderModifier, Self::Request(filter))),
             fields
                 .response_header_modifier
                 .map(|filter| (Type::ResponseHeaderModifier, Self::Response(filter))),
-            fields.request_redirect.map(|filter| (Type::RequestRedirect, Self::Redirect(filter))),
-            fields.url_rewrite.map(|filter| (Type::UrlRewrite, Self::Rewrite(filter))),
+            fields
+                .request_redirect
+                .map(|filter| (Type::RequestRedirect, Self::Redirect(filter))),
+            fields
+                .url_rewrite
+                .map(|filter| (Type::UrlRewrite, Self::Rewrite(filter))),
             fields.cors.map(|filter| (Type::Cors, Self::Cors(filter))),
-            fields.request_mirror.map(|filter| (Type::RequestMirror, Self::Mirror(filter))),
+            fields
+                .request_mirror
+                .map(|filter| (Type::RequestMirror, Self::Mirror(filter))),
         ]
         .into_iter()
         .flatten();
@@ -144,13 +152,18 @@ impl TryFrom<List<Filter, 16>> for Filters {
 
     fn try_from(List(list): List<Filter, 16>) -> Result<Self, String> {
         fn set<T>(slot: &mut Option<T>, filter: T, name: &str) -> Result<(), String> {
-            slot.replace(filter).map_or(Ok(()), |_| Err(format!("has more than one {name}")))
+            slot.replace(filter)
+                .map_or(Ok(()), |_| Err(format!("has more than one {name}")))
         }
         let mut filters = Self::default();
         for filter in list {
             match filter {
-                Filter::Request(filter) => set(&mut filters.request, filter, "RequestHeaderModifier")?,
-                Filter::Response(filter) => set(&mut filters.response, filter, "ResponseHeaderModifier")?,
+                Filter::Request(filter) => {
+                    set(&mut filters.request, filter, "RequestHeaderModifier")?
+                }
+                Filter::Response(filter) => {
+                    set(&mut filters.response, filter, "ResponseHeaderModifier")?
+                }
                 Filter::Redirect(filter) => set(&mut filters.redirect, filter, "RequestRedirect")?,
                 Filter::Rewrite(filter) => set(&mut filters.rewrite, filter, "URLRewrite")?,
                 Filter::Cors(filter) => set(&mut filters.cors, filter, "CORS")?,
@@ -167,7 +180,10 @@ impl TryFrom<HeaderModifierFields> for HeaderModifier {
     fn try_from(fields: HeaderModifierFields) -> Result<Self, &'static str> {
         let name = |Token(name): Token| name.to_ascii_lowercase();
         let headers = |List(headers): List<Header, 16>| {
-            headers.into_iter().map(|header| (name(header.name), header.value.0)).collect::<Vec<_>>()
+            headers
+                .into_iter()
+                .map(|header| (name(header.name), header.value.0))
+                .collect::<Vec<_>>()
         };
         let changes = HeaderChanges {
             set: headers(fields.set),
@@ -175,7 +191,12 @@ impl TryFrom<HeaderModifierFields> for HeaderModifier {
             remove: fields.remove.0.into_iter().map(name).collect(),
             has_variables: false,
         };
-        let mut names = changes.set.iter().chain(&changes.add).map(|(name, _)| name).chain(&changes.remove);
+        let mut names = changes
+            .set
+            .iter()
+            .chain(&changes.add)
+            .map(|(name, _)| name)
+            .chain(&changes.remove);
         // Envoy rejects the whole configuration if it has such a change.
         if names.any(|name| name == "host") {
             return Err("cannot change the header Host; use the filter URLRewrite");
@@ -196,7 +217,9 @@ impl TryFrom<u16> for RedirectStatus {
     fn try_from(status: u16) -> Result<Self, String> {
         match status {
             301 | 302 | 303 | 307 | 308 => Ok(Self(status)),
-            _ => Err(format!("{status} is not the status of a redirect; use 301, 302, 303, 307 or 308")),
+            _ => Err(format!(
+                "{status} is not the status of a redirect; use 301, 302, 303, 307 or 308"
+            )),
         }
     }
 }

@@ -141,7 +141,11 @@ pub struct FrontendTls {
 impl FrontendTls {
     /// The checks of client certificates, of all ports.
     pub fn validations(&self) -> impl Iterator<Item = &FrontendValidation> {
-        let settings = self.per_port.iter().map(|port| &port.tls).chain([&self.default]);
+        let settings = self
+            .per_port
+            .iter()
+            .map(|port| &port.tls)
+            .chain([&self.default]);
         settings.filter_map(|tls| tls.validation.as_ref())
     }
 }
@@ -191,12 +195,25 @@ impl Kind for Gateway {
     const RESOURCE: Resource = resource("Gateway", "Gateways", &["v1", "v1beta1"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        let Annotations { annotations, labels } = document.parse::<Annotated>()?.metadata;
+        let Annotations {
+            annotations,
+            labels,
+        } = document.parse::<Annotated>()?.metadata;
         let [mut annotations, labels] = [annotations, labels].map(Option::unwrap_or_default);
-        let is_internal =
-            annotations.get("networking.istio.io/service-type").is_some_and(|kind| kind == "ClusterIP");
+        let is_internal = annotations
+            .get("networking.istio.io/service-type")
+            .is_some_and(|kind| kind == "ClusterIP");
         annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
-        let metadata = Infrastructure { labels, annotations, parameters_ref: None };
-        Ok(Self { spec: document.spec()?, state: ObjectState::read(document)?, is_internal, metadata })
+        let metadata = Infrastructure {
+            labels,
+            annotations,
+            parameters_ref: None,
+        };
+        Ok(Self {
+            spec: document.spec()?,
+            state: ObjectState::read(document)?,
+            is_internal,
+            metadata,
+        })
     }
 }

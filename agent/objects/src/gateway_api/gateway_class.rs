@@ -25,16 +25,27 @@ struct Spec {
 }
 
 impl Kind for GatewayClass {
-    const RESOURCE: Resource =
-        Resource { namespaced: false, ..resource("GatewayClass", "GatewayClasses", &["v1", "v1beta1"]) };
+    const RESOURCE: Resource = Resource {
+        namespaced: false,
+        ..resource("GatewayClass", "GatewayClasses", &["v1", "v1beta1"])
+    };
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        document.only_fields(&["spec"], &["controllerName", "description", "parametersRef"])?;
-        let Spec { controller_name, parameters_ref } = document.spec()?;
+        document.only_fields(
+            &["spec"],
+            &["controllerName", "description", "parametersRef"],
+        )?;
+        let Spec {
+            controller_name,
+            parameters_ref,
+        } = document.spec()?;
         if controller_name != GATEWAY_CONTROLLER {
             let field = FieldPath::of(&["spec", "controllerName"]);
             return Err(Finding::unused(field, "names another controller"));
         }
-        Ok(Self { has_parameters: parameters_ref.is_some(), state: ObjectState::read(document)? })
+        Ok(Self {
+            has_parameters: parameters_ref.is_some(),
+            state: ObjectState::read(document)?,
+        })
     }
 }

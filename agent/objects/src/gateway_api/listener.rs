@@ -46,7 +46,10 @@ pub struct ListenerTls {
 impl ListenerTls {
     /// Istio's option for client certificates.
     pub fn terminate_mode(&self) -> TerminateMode {
-        self.options.get(TerminateMode::OPTION).map(|text| TerminateMode::parse(text)).unwrap_or_default()
+        self.options
+            .get(TerminateMode::OPTION)
+            .map(|text| TerminateMode::parse(text))
+            .unwrap_or_default()
     }
 }
 

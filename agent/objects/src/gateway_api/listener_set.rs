@@ -32,6 +32,9 @@ impl Kind for ListenerSet {
     const RESOURCE: Resource = resource("ListenerSet", "ListenerSets", &["v1"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        Ok(Self { spec: document.spec()?, state: ObjectState::read(document)? })
+        Ok(Self {
+            spec: document.spec()?,
+            state: ObjectState::read(document)?,
+        })
     }
 }

@@ -55,7 +55,10 @@ impl TryFrom<NamedValueFields> for NamedValue {
                 Text::Regex(Pattern::try_from(value).map_err(|error| format!("value {error}"))?)
             }
         };
-        Ok(Self { name: fields.name.0, value })
+        Ok(Self {
+            name: fields.name.0,
+            value,
+        })
     }
 }
 
@@ -65,7 +68,9 @@ impl From<HttpRouteMatch> for HttpMatch {
             path: Some(fields.path.0),
             method: fields.method.map(|Method(method)| Text::Exact(method)),
             headers: headers(fields.headers),
-            query: first_of_each(fields.query_params.0).map(|(name, value)| (name, Some(value))).collect(),
+            query: first_of_each(fields.query_params.0)
+                .map(|(name, value)| (name, Some(value)))
+                .collect(),
             ..Self::default()
         }
     }
@@ -73,13 +78,19 @@ impl From<HttpRouteMatch> for HttpMatch {
 
 /// Conditions on headers, whose names are not case-sensitive.
 pub(super) fn headers(List(mut headers): List<NamedValue, 16>) -> Vec<(String, ValueMatch)> {
-    headers.iter_mut().for_each(|header| header.name.make_ascii_lowercase());
-    first_of_each(headers).map(|(name, value)| (name, ValueMatch::Is(value))).collect()
+    headers
+        .iter_mut()
+        .for_each(|header| header.name.make_ascii_lowercase());
+    first_of_each(headers)
+        .map(|(name, value)| (name, ValueMatch::Is(value)))
+        .collect()
 }
 
 /// The API ignores all but the first condition on the same name.
 fn first_of_each(values: Vec<NamedValue>) -> impl Iterator<Item = (String, Text)> {
     let mut names = BTreeSet::new();
-    let first = values.into_iter().filter(move |value| names.insert(value.name.clone()));
+    let first = values
+        .into_iter()
+        .filter(move |value| names.insert(value.name.clone()));
     first.map(|NamedValue { name, value }| (name, value))
 }

@@ -46,13 +46,19 @@ fn domain(group: &str, kind: &str) -> Option<Domain> {
 /// The service of a backend reference; `None` if its kind is not supported. Errors describe the name.
 pub(super) fn backend(group: &str, kind: &str, name: &str) -> Result<Option<BackendName>, String> {
     if (group, kind) == (ISTIO_GROUP, "Hostname") {
-        let id = Hostname::try_from(name.to_owned()).ok().and_then(|host| host.id());
+        let id = Hostname::try_from(name.to_owned())
+            .ok()
+            .and_then(|host| host.id());
         return id
             .map(|id| Some(BackendName::External(id)))
             .ok_or_else(|| "name is not a complete DNS name".to_owned());
     }
-    let Some(domain) = domain(group, kind) else { return Ok(None) };
-    name.parse().map(|name| Some(BackendName::Service(domain, name))).map_err(|error| error.to_string())
+    let Some(domain) = domain(group, kind) else {
+        return Ok(None);
+    };
+    name.parse()
+        .map(|name| Some(BackendName::Service(domain, name)))
+        .map_err(|error| error.to_string())
 }
 
 /// What a backend reference names.
@@ -65,10 +71,14 @@ pub(super) enum BackendName {
 impl BackendName {
     pub(super) fn in_namespace(self, namespace: Namespace) -> ServiceRef {
         match self {
-            Self::Service(domain, name) => {
-                ServiceRef { id: ServiceId { namespace, name }, domain: Some(domain) }
-            }
-            Self::External(id) => ServiceRef { id, domain: Some(Domain::External) },
+            Self::Service(domain, name) => ServiceRef {
+                id: ServiceId { namespace, name },
+                domain: Some(domain),
+            },
+            Self::External(id) => ServiceRef {
+                id,
+                domain: Some(Domain::External),
+            },
         }
     }
 }
@@ -85,15 +95,20 @@ impl ParentRef {
     }
 
     /// The service; `None` if the parent is something else, such as a Gateway.
-    pub(super) fn service(&self, own: &Namespace, field: &FieldPath) -> Result<Option<Parent>, Finding> {
+    pub(super) fn service(
+        &self,
+        own: &Namespace,
+        field: &FieldPath,
+    ) -> Result<Option<Parent>, Finding> {
         let group = self.group.as_deref().unwrap_or(GROUP);
         let kind = self.kind.as_deref().unwrap_or("Gateway");
         let Some(domain) = domain(group, kind) else {
             // The default group makes a Service without a group look like a parent of another implementation.
             return match (group, kind) {
-                (GROUP, "Service") => {
-                    Err(Finding::new(field.clone().key("group"), "must be \"\" if the kind is Service"))
-                }
+                (GROUP, "Service") => Err(Finding::new(
+                    field.clone().key("group"),
+                    "must be \"\" if the kind is Service",
+                )),
                 (GROUP, "ServiceImport") => {
                     let message = "must be multicluster.x-k8s.io if the kind is ServiceImport";
                     Err(Finding::new(field.clone().key("group"), message))
@@ -106,19 +121,42 @@ impl ParentRef {
             return Err(Finding::new(field.clone().key("sectionName"), message));
         }
         let name = checks::id(Some(&self.name), field.clone().key("name"))?;
-        let id = ServiceId { namespace: self.namespace.as_ref().unwrap_or(own).clone(), name };
-        Ok(Some(Parent { service: ServiceRef { id, domain: Some(domain) }, port: self.port }))
+        let id = ServiceId {
+            namespace: self.namespace.as_ref().unwrap_or(own).clone(),
+            name,
+        };
+        Ok(Some(Parent {
+            service: ServiceRef {
+                id,
+                domain: Some(domain),
+            },
+            port: self.port,
+        }))
     }
 }
 
 /// The parents that are services, and the clients to which the rules apply.
-pub(super) fn services(refs: &[ParentRef], own: &Namespace) -> Result<(Vec<Parent>, Clients), Finding> {
+pub(super) fn services(
+    refs: &[ParentRef],
+    own: &Namespace,
+) -> Result<(Vec<Parent>, Clients), Finding> {
     let field = FieldPath::of(&["spec", "parentRefs"]);
-    let service =
-        |(index, parent): (usize, &ParentRef)| parent.service(own, &field.clone().index(index)).transpose();
-    let parents: Vec<Parent> = refs.iter().enumerate().filter_map(service).collect::<Result<_, _>>()?;
+    let service = |(index, parent): (usize, &ParentRef)| {
+        parent.service(own, &field.clone().index(index)).transpose()
+    };
+    let parents: Vec<Parent> = refs
+        .iter()
+        .enumerate()
+        .filter_map(service)
+        .collect::<Result<_, _>>()?;
     // A route must not change the requests of clients in other namespaces to services that are not in its own.
-    let is_local = parents.iter().all(|parent| parent.service.id.namespace == *own);
-    let clients = if is_local { Clients::All } else { Clients::In([own.clone()].into()) };
+    let is_local = parents
+        .iter()
+        .all(|parent| parent.service.id.namespace == *own);
+    let clients = if is_local {
+        Clients::All
+    } else {
+        Clients::In([own.clone()].into())
+    };
     Ok((parents, clients))
 }

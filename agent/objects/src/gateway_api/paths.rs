@@ -54,7 +54,10 @@ impl Default for PathMatch {
 
 impl Default for PathMatchFields {
     fn default() -> Self {
-        Self { r#type: PathMatchType::PathPrefix, value: "/".to_owned() }
+        Self {
+            r#type: PathMatchType::PathPrefix,
+            value: "/".to_owned(),
+        }
     }
 }
 
@@ -71,11 +74,17 @@ impl TryFrom<PathMatchFields> for PathMatch {
         let mut segments = value.split('/').skip(1).peekable();
         while let Some(segment) = segments.next() {
             if matches!(segment, "." | "..") || (segment.is_empty() && segments.peek().is_some()) {
-                return Err(format!("value {:?} has an empty segment, `.` or `..`", checks::short(&value)));
+                return Err(format!(
+                    "value {:?} has an empty segment, `.` or `..`",
+                    checks::short(&value)
+                ));
             }
         }
         if value.to_ascii_lowercase().contains("%2f") {
-            return Err(format!("value {:?} has an encoded slash", checks::short(&value)));
+            return Err(format!(
+                "value {:?} has an encoded slash",
+                checks::short(&value)
+            ));
         }
         Ok(Self(match r#type {
             PathMatchType::Exact => Path::Text(Text::Exact(value)),
@@ -88,7 +97,11 @@ impl TryFrom<PathModifierFields> for PathModifier {
     type Error = String;
 
     fn try_from(fields: PathModifierFields) -> Result<Self, String> {
-        match (fields.r#type, fields.replace_full_path, fields.replace_prefix_match) {
+        match (
+            fields.r#type,
+            fields.replace_full_path,
+            fields.replace_prefix_match,
+        ) {
             (PathModifierType::ReplaceFullPath, Some(path), None) => {
                 check(&path)?;
                 Ok(Self(PathRewrite::Full(path)))
@@ -99,8 +112,12 @@ impl TryFrom<PathModifierFields> for PathModifier {
                 }
                 Ok(Self(PathRewrite::Prefix(without_slash(&prefix))))
             }
-            (PathModifierType::ReplaceFullPath, ..) => Err("requires replaceFullPath alone".to_owned()),
-            (PathModifierType::ReplacePrefixMatch, ..) => Err("requires replacePrefixMatch alone".to_owned()),
+            (PathModifierType::ReplaceFullPath, ..) => {
+                Err("requires replaceFullPath alone".to_owned())
+            }
+            (PathModifierType::ReplacePrefixMatch, ..) => {
+                Err("requires replacePrefixMatch alone".to_owned())
+            }
         }
     }
 }

@@ -36,14 +36,22 @@ struct To {
 impl ReferenceGrant {
     /// Whether objects of the kind `from`, which is a group and a kind, can refer from `namespace` to the object `to` of the kind
     /// `to_kind` in the namespace of the grant.
-    pub fn allows(&self, from: (&str, &str), namespace: &Namespace, to_kind: (&str, &str), to: &str) -> bool {
-        self.from
-            .iter()
-            .any(|one| (one.group.as_str(), one.kind.as_str()) == from && one.namespace == *namespace)
-            && self.to.iter().any(|one| {
-                let is_named = one.name.as_deref().is_none_or(|name| name.is_empty() || name == to);
-                (one.group.as_str(), one.kind.as_str()) == to_kind && is_named
-            })
+    pub fn allows(
+        &self,
+        from: (&str, &str),
+        namespace: &Namespace,
+        to_kind: (&str, &str),
+        to: &str,
+    ) -> bool {
+        self.from.iter().any(|one| {
+            (one.group.as_str(), one.kind.as_str()) == from && one.namespace == *namespace
+        }) && self.to.iter().any(|one| {
+            let is_named = one
+                .name
+                .as_deref()
+                .is_none_or(|name| name.is_empty() || name == to);
+            (one.group.as_str(), one.kind.as_str()) == to_kind && is_named
+        })
     }
 }
 

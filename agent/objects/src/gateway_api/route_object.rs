@@ -93,37 +93,61 @@ struct Reference {
 impl RouteObject {
     /// Reads an object of the kind `resource`. `problem` is the result of decoding it. `None` if it is no route, or has neither
     /// services or Gateways as parents nor entries of the agent in its status.
-    pub fn read(resource: &Resource, document: &Document<'_>, problem: Option<&Finding>) -> Option<Self> {
+    pub fn read(
+        resource: &Resource,
+        document: &Document<'_>,
+        problem: Option<&Finding>,
+    ) -> Option<Self> {
         let is_for_services = [HttpRoute::RESOURCE, GrpcRoute::RESOURCE].contains(resource);
         if !is_for_services
             && ![TlsRoute::RESOURCE, TcpRoute::RESOURCE, UdpRoute::RESOURCE].contains(resource)
         {
             return None;
         }
-        let Manifest { metadata, spec, status } = document.parse().ok()?;
+        let Manifest {
+            metadata,
+            spec,
+            status,
+        } = document.parse().ok()?;
         let own = document.namespace().ok()?;
         let parent = |parent: ParentRef| match parent.service(&own, &FieldPath::default()) {
             Ok(None) => None,
             service => Some((parent, service.ok().flatten())),
         };
-        let (gateways, others): (Vec<_>, Vec<_>) =
-            spec.parent_refs.0.into_iter().partition(ParentRef::is_gateway);
-        let parents: Vec<_> =
-            if is_for_services { others.into_iter().filter_map(parent).collect() } else { Vec::new() };
+        let (gateways, others): (Vec<_>, Vec<_>) = spec
+            .parent_refs
+            .0
+            .into_iter()
+            .partition(ParentRef::is_gateway);
+        let parents: Vec<_> = if is_for_services {
+            others.into_iter().filter_map(parent).collect()
+        } else {
+            Vec::new()
+        };
         let status: Vec<_> = status.parents.0.into_iter().filter(Self::is_own).collect();
         if parents.is_empty() && gateways.is_empty() && status.is_empty() {
             return None;
         }
-        let references = spec.rules.0.into_iter().flat_map(|Rule { backend_refs, filters }| {
-            let mirrors = filters.0.into_iter().filter_map(|filter| Some(filter.request_mirror?.backend_ref));
-            backend_refs.0.into_iter().chain(mirrors)
-        });
+        let references = spec.rules.0.into_iter().flat_map(
+            |Rule {
+                 backend_refs,
+                 filters,
+             }| {
+                let mirrors = filters
+                    .0
+                    .into_iter()
+                    .filter_map(|filter| Some(filter.request_mirror?.backend_ref));
+                backend_refs.0.into_iter().chain(mirrors)
+            },
+        );
         Some(Self {
             generation: metadata.generation,
             problem: problem.map(ToString::to_string),
             parents,
             gateways,
-            backends: references.filter_map(|reference| reference.destination(&own).transpose()).collect(),
+            backends: references
+                .filter_map(|reference| reference.destination(&own).transpose())
+                .collect(),
             status,
         })
     }
@@ -138,13 +162,23 @@ impl RouteObject {
 impl Reference {
     /// `None` if no service can have this name. Decoding the rules reports that.
     fn destination(self, own: &Namespace) -> Result<Option<Destination>, String> {
-        let (group, kind) = (self.group.unwrap_or_default(), self.kind.as_deref().unwrap_or("Service"));
-        let Ok(name) = backend(&group, kind, &self.name) else { return Ok(None) };
+        let (group, kind) = (
+            self.group.unwrap_or_default(),
+            self.kind.as_deref().unwrap_or("Service"),
+        );
+        let Ok(name) = backend(&group, kind, &self.name) else {
+            return Ok(None);
+        };
         let Some(name) = name else {
             let (group, kind) = (checks::short(&group), checks::short(kind));
             return Err(format!("kind {kind:?} of group {group:?} is not supported"));
         };
         let service = name.in_namespace(self.namespace.unwrap_or_else(|| own.clone()));
-        Ok(Some(Destination { service, port: self.port, subset: None, route_namespace: Some(own.clone()) }))
+        Ok(Some(Destination {
+            service,
+            port: self.port,
+            subset: None,
+            route_namespace: Some(own.clone()),
+        }))
     }
 }

@@ -70,7 +70,9 @@ impl TryFrom<u16> for RetryStatus {
     fn try_from(status: u16) -> Result<Self, String> {
         match status {
             400..=599 => Ok(Self(status)),
-            _ => Err(format!("{status} is not the status of an error; 400 to 599 are")),
+            _ => Err(format!(
+                "{status} is not the status of an error; 400 to 599 are"
+            )),
         }
     }
 }
@@ -89,13 +91,24 @@ impl super::Rule for HttpRouteRule {
         let mut action = action(self.filters, self.backend_refs, 500, namespace)?;
         if let Action::Forward(forward) = &mut action {
             let limit = |time: Option<Time>| time.and_then(Time::limit);
-            let (total, each) = (limit(self.timeouts.request), limit(self.timeouts.backend_request));
+            let (total, each) = (
+                limit(self.timeouts.request),
+                limit(self.timeouts.backend_request),
+            );
             forward.retries = self.retry.map(|retry| retry.translate(each));
             // Without retries, the only attempt takes as long as the request.
-            let single = if forward.retries.is_none() { each } else { None };
+            let single = if forward.retries.is_none() {
+                each
+            } else {
+                None
+            };
             forward.timeout = total.into_iter().chain(single).min();
         }
-        Ok(HttpRule { name: self.name.map(|Subdomain(name)| name), matches, action })
+        Ok(HttpRule {
+            name: self.name.map(|Subdomain(name)| name),
+            matches,
+            action,
+        })
     }
 }
 
@@ -105,13 +118,23 @@ impl super::Rule for GrpcRouteRule {
     }
 
     fn translate(self, namespace: &Namespace) -> Result<HttpRule, String> {
-        let Filters { redirect: None, rewrite: None, cors: None, .. } = &self.filters else {
+        let Filters {
+            redirect: None,
+            rewrite: None,
+            cors: None,
+            ..
+        } = &self.filters
+        else {
             return Err("supports only filters that change headers or mirror requests".to_owned());
         };
         let matches = self.matches.0.into_iter().map(Into::into).collect();
         // gRPC clients read 503 as UNAVAILABLE.
         let action = action(self.filters, self.backend_refs, 503, namespace)?;
-        Ok(HttpRule { name: self.name.map(|Subdomain(name)| name), matches, action })
+        Ok(HttpRule {
+            name: self.name.map(|Subdomain(name)| name),
+            matches,
+            action,
+        })
     }
 }
 
@@ -121,7 +144,12 @@ impl Retry {
             attempts: self.attempts.unwrap_or(DEFAULT_ATTEMPTS),
             per_try_timeout,
             on: vec!["connect-failure".to_owned(), "reset".to_owned()],
-            on_status: self.codes.0.into_iter().map(|RetryStatus(status)| status).collect(),
+            on_status: self
+                .codes
+                .0
+                .into_iter()
+                .map(|RetryStatus(status)| status)
+                .collect(),
             backoff: self.backoff.and_then(Time::limit),
         }
     }
@@ -130,12 +158,26 @@ impl Retry {
 /// The replacement of a prefix requires exactly one match, which must have a prefix.
 fn check_prefix(filters: &Filters, matches: &[HttpMatch]) -> Result<(), String> {
     let paths = [
-        filters.redirect.as_ref().and_then(|filter| filter.path.as_ref()),
-        filters.rewrite.as_ref().and_then(|filter| filter.path.as_ref()),
+        filters
+            .redirect
+            .as_ref()
+            .and_then(|filter| filter.path.as_ref()),
+        filters
+            .rewrite
+            .as_ref()
+            .and_then(|filter| filter.path.as_ref()),
     ];
-    let replaces_prefix = paths.into_iter().flatten().any(|path| matches!(path.0, PathRewrite::Prefix(_)));
+    let replaces_prefix = paths
+        .into_iter()
+        .flatten()
+        .any(|path| matches!(path.0, PathRewrite::Prefix(_)));
     match matches {
-        [HttpMatch { path: Some(Path::Segments(_)), .. }] => Ok(()),
+        [
+            HttpMatch {
+                path: Some(Path::Segments(_)),
+                ..
+            },
+        ] => Ok(()),
         _ if replaces_prefix => {
             Err("replacePrefixMatch requires exactly one match, of type PathPrefix".to_owned())
         }
@@ -150,19 +192,31 @@ fn action(
     missing_status: u16,
     namespace: &Namespace,
 ) -> Result<Action, String> {
-    let Filters { request, response, redirect, rewrite, cors, mirrors } = filters;
+    let Filters {
+        request,
+        response,
+        redirect,
+        rewrite,
+        cors,
+        mirrors,
+    } = filters;
     if let Some(redirect) = redirect {
         if !backends.0.is_empty() || rewrite.is_some() {
-            return Err("RequestRedirect cannot be combined with backendRefs or URLRewrite".to_owned());
+            return Err(
+                "RequestRedirect cannot be combined with backendRefs or URLRewrite".to_owned(),
+            );
         }
         if response.is_some() || cors.is_some() || !mirrors.is_empty() {
-            let message =
-                "RequestRedirect is not supported with ResponseHeaderModifier, CORS or RequestMirror";
+            let message = "RequestRedirect is not supported with ResponseHeaderModifier, CORS or RequestMirror";
             return Err(message.to_owned());
         }
         return Ok(Action::Redirect(redirect.into()));
     }
-    let to: Vec<_> = backends.0.into_iter().map(|backend| backend.resolve(namespace)).collect();
+    let to: Vec<_> = backends
+        .0
+        .into_iter()
+        .map(|backend| backend.resolve(namespace))
+        .collect();
     if to.iter().all(|destination| destination.weight == 0) {
         return Ok(Action::Respond {
             status: missing_status,
@@ -170,8 +224,11 @@ fn action(
             headers: Default::default(),
         });
     }
-    let changes = |filter: Option<HeaderModifier>| filter.map(|filter| filter.0).unwrap_or_default();
-    let (host, path) = rewrite.map(|rewrite| (rewrite.hostname, rewrite.path)).unwrap_or_default();
+    let changes =
+        |filter: Option<HeaderModifier>| filter.map(|filter| filter.0).unwrap_or_default();
+    let (host, path) = rewrite
+        .map(|rewrite| (rewrite.hostname, rewrite.path))
+        .unwrap_or_default();
     Ok(Action::Forward(Box::new(Forward {
         to,
         missing_status: Some(missing_status),
@@ -180,7 +237,10 @@ fn action(
         path: path.map(|PathModifier(path)| path),
         host: host.map(|Subdomain(host)| host),
         cors: cors.map(|cors| cors.0),
-        mirrors: mirrors.into_iter().filter_map(|mirror| mirror.resolve(namespace)).collect(),
+        mirrors: mirrors
+            .into_iter()
+            .filter_map(|mirror| mirror.resolve(namespace))
+            .collect(),
         ..Forward::default()
     })))
 }

@@ -64,14 +64,20 @@ struct Rule {
 
 /// The Gateways can belong to another controller.
 fn decode(document: &Document<'_>) -> Result<StreamRoute, Finding> {
-    read(document).map_err(|finding| Finding { verdict: Verdict::Unsupported, ..finding })
+    read(document).map_err(|finding| Finding {
+        verdict: Verdict::Unsupported,
+        ..finding
+    })
 }
 
 fn read(document: &Document<'_>) -> Result<StreamRoute, Finding> {
     let Manifest { metadata, spec } = document.parse()?;
     let namespace = document.namespace()?;
     let mut rules = spec.rules.0.into_iter();
-    let backends = rules.next().map(|rule| rule.backend_refs.0).unwrap_or_default();
+    let backends = rules
+        .next()
+        .map(|rule| rule.backend_refs.0)
+        .unwrap_or_default();
     if rules.next().is_some() {
         let message = "has several rules, which match the same connections; keep one";
         return Err(Finding::new(FieldPath::of(&["spec", "rules"]), message));
@@ -84,9 +90,17 @@ fn read(document: &Document<'_>) -> Result<StreamRoute, Finding> {
             .filter(|parent| parent.is_service_entry())
             .cloned()
             .collect(),
-        parents: spec.parent_refs.0.into_iter().filter(ParentRef::is_gateway).collect(),
+        parents: spec
+            .parent_refs
+            .0
+            .into_iter()
+            .filter(ParentRef::is_gateway)
+            .collect(),
         hostnames: spec.hostnames.0,
-        to: backends.into_iter().map(|backend| backend.resolve(&namespace)).collect(),
+        to: backends
+            .into_iter()
+            .map(|backend| backend.resolve(&namespace))
+            .collect(),
         created: metadata.creation_timestamp.unwrap_or_default(),
     })
 }

@@ -26,7 +26,10 @@ const KEYS: &str = "request.headers[NAME], request.auth.claims[NAME], request.au
 fn named(key: &str) -> Option<(&str, Vec<&str>)> {
     let (key, names) = key.strip_suffix(']')?.split_once('[')?;
     let names: Vec<&str> = names.split("][").collect();
-    names.iter().all(|name| !name.is_empty() && !name.contains(['[', ']'])).then_some((key, names))
+    names
+        .iter()
+        .all(|name| !name.is_empty() && !name.contains(['[', ']']))
+        .then_some((key, names))
 }
 
 fn claim(names: Vec<&str>) -> impl Fn(Vec<Glob>) -> Attribute {
@@ -35,10 +38,17 @@ fn claim(names: Vec<&str>) -> impl Fn(Vec<Glob>) -> Attribute {
 }
 
 /// Adds a condition if it has values.
-pub(super) fn add<T>(all: &mut Vec<Condition>, values: [Vec<T>; 2], attribute: impl Fn(Vec<T>) -> Attribute) {
+pub(super) fn add<T>(
+    all: &mut Vec<Condition>,
+    values: [Vec<T>; 2],
+    attribute: impl Fn(Vec<T>) -> Attribute,
+) {
     for (is_negated, values) in [false, true].into_iter().zip(values) {
         if !values.is_empty() {
-            all.push(Condition { attribute: attribute(values), is_negated });
+            all.push(Condition {
+                attribute: attribute(values),
+                is_negated,
+            });
         }
     }
 }
@@ -55,7 +65,10 @@ pub(super) fn trust_domains(domains: Vec<TrustDomainText>) -> Attribute {
 pub(super) fn accounts(own: &str, accounts: Vec<String>) -> Attribute {
     let account = |account: String| {
         let (namespace, name) = account.split_once('/').unwrap_or((own, &account));
-        ClientIdentity::Account { namespace: namespace.to_owned(), name: name.to_owned() }
+        ClientIdentity::Account {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        }
     };
     Attribute::Identity(accounts.into_iter().map(account).collect())
 }
@@ -75,7 +88,11 @@ impl When {
                 values.map(|all| all.into_iter().map(parse).collect::<Result<Vec<T>, _>>());
             Ok([values?, others?])
         }
-        let Self { key, values, not_values } = self;
+        let Self {
+            key,
+            values,
+            not_values,
+        } = self;
         if values.is_empty() && not_values.is_empty() {
             return Err("needs values or notValues".to_owned());
         }
@@ -85,8 +102,16 @@ impl When {
             "remote.ip" => add(&mut all, parse(values)?, Attribute::ForwardedAddress),
             "destination.ip" => add(&mut all, parse(values)?, Attribute::Destination),
             "destination.port" => add(&mut all, parse(values)?, ports),
-            "source.principal" => add(&mut all, parse(values)?, identities(ClientIdentity::Principal)),
-            "source.namespace" => add(&mut all, parse(values)?, identities(ClientIdentity::Namespace)),
+            "source.principal" => add(
+                &mut all,
+                parse(values)?,
+                identities(ClientIdentity::Principal),
+            ),
+            "source.namespace" => add(
+                &mut all,
+                parse(values)?,
+                identities(ClientIdentity::Namespace),
+            ),
             "source.serviceAccount" => add(&mut all, values, |names| accounts(namespace, names)),
             "source.trustDomain" => add(&mut all, parse(values)?, trust_domains),
             "connection.sni" => add(&mut all, parse(values)?, Attribute::ServerName),
@@ -96,7 +121,9 @@ impl When {
             _ => match named(&key) {
                 Some(("request.headers", names)) if names.len() == 1 => {
                     let HeaderName(name) = names.concat().try_into()?;
-                    add(&mut all, parse(values)?, |globs| Attribute::Header(name.clone(), globs));
+                    add(&mut all, parse(values)?, |globs| {
+                        Attribute::Header(name.clone(), globs)
+                    });
                 }
                 Some(("request.auth.claims", names)) => add(&mut all, parse(values)?, claim(names)),
                 _ if key.starts_with("experimental.") => {

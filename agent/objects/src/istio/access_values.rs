@@ -11,7 +11,9 @@ use super::values::Port;
 
 /// Checks headers that Envoy is to set: their names, and the variables in their values.
 pub fn check_headers(headers: &BTreeMap<String, String>) -> Result<(), String> {
-    Changes::deserialize(json!({ "set": headers })).map(drop).map_err(|error| error.to_string())
+    Changes::deserialize(json!({ "set": headers }))
+        .map(drop)
+        .map_err(|error| error.to_string())
 }
 
 /// A trust domain, which can end with `*`, as the principals of its clients.
@@ -30,9 +32,13 @@ impl TryFrom<String> for TrustDomainText {
         let of_domain = |name: &str| Glob::Prefix(format!("{name}/"));
         Ok(Self(match Glob::try_from(text)? {
             Glob::Exact(name) => vec![of_domain(&name)],
-            Glob::Prefix(start) if LOCAL.starts_with(&start) => vec![Glob::Prefix(start), of_domain(LOCAL)],
+            Glob::Prefix(start) if LOCAL.starts_with(&start) => {
+                vec![Glob::Prefix(start), of_domain(LOCAL)]
+            }
             Glob::Suffix(_) => {
-                return Err("a * at the beginning is not supported: list the trust domains".to_owned());
+                return Err(
+                    "a * at the beginning is not supported: list the trust domains".to_owned(),
+                );
             }
             wildcard => vec![wildcard],
         }))
@@ -48,7 +54,9 @@ impl TryFrom<String> for PortText {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let number: i64 = text.parse().map_err(|_| format!("{text:?} is not a port number"))?;
+        let number: i64 = text
+            .parse()
+            .map_err(|_| format!("{text:?} is not a port number"))?;
         Port::try_from(number).map(Self)
     }
 }
@@ -65,11 +73,17 @@ impl TryFrom<String> for PathText {
         let pattern = if text.contains('{') {
             let rest = text.replace("{**}", "").replace("{*}", "");
             if rest.contains(['{', '}', '*']) {
-                return Err(format!("{text:?} has another template than {{*}} and {{**}}"));
+                return Err(format!(
+                    "{text:?} has another template than {{*}} and {{**}}"
+                ));
             }
-            let parts =
-                text.split("{**}").map(|part| part.split("{*}").map(regex::escape).collect::<Vec<_>>());
-            parts.map(|parts| parts.join("[^/]+")).collect::<Vec<_>>().join(".*")
+            let parts = text
+                .split("{**}")
+                .map(|part| part.split("{*}").map(regex::escape).collect::<Vec<_>>());
+            parts
+                .map(|parts| parts.join("[^/]+"))
+                .collect::<Vec<_>>()
+                .join(".*")
         } else {
             match Glob::try_from(text)? {
                 Glob::Exact(exact) => return Ok(Self(Text::Exact(exact))),
@@ -77,7 +91,9 @@ impl TryFrom<String> for PathText {
                 glob => glob_regex(&glob, "."),
             }
         };
-        let pattern = pattern.try_into().map_err(|error: agent_policy::PatternError| error.to_string())?;
+        let pattern = pattern
+            .try_into()
+            .map_err(|error: agent_policy::PatternError| error.to_string())?;
         Ok(Self(Text::Regex(pattern)))
     }
 }
@@ -100,7 +116,10 @@ impl TryFrom<String> for PolicyPath {
             Err(error) if path.contains('{') || path.starts_with('*') => Err(error),
             Err(error) => {
                 let prefix = path.strip_suffix('*').map(String::from);
-                Ok(Self { text: prefix.map_or(Text::Exact(path), Text::Prefix), doubt: Some(error) })
+                Ok(Self {
+                    text: prefix.map_or(Text::Exact(path), Text::Prefix),
+                    doubt: Some(error),
+                })
             }
         }
     }

@@ -60,17 +60,25 @@ impl TryFrom<Fields> for Tls {
     fn try_from(fields: Fields) -> Result<Self, Self::Error> {
         let text = |line: Option<Line>| line.and_then(Line::non_empty);
         // Istio reads it as DISABLE, which its author hardly means.
-        let mode = fields.mode.ok_or("is not supported without a mode: set DISABLE for plaintext")?;
+        let mode = fields
+            .mode
+            .ok_or("is not supported without a mode: set DISABLE for plaintext")?;
         let (is_mutual, sni) = (mode == Mode::Mutual, text(fields.sni));
         let certificate = text(fields.client_certificate).zip(text(fields.private_key));
         let files = TlsFiles {
             certificate: if is_mutual { certificate } else { None },
-            authorities: text(fields.ca_certificates).filter(|path| !SYSTEM.contains(&path.as_str())),
+            authorities: text(fields.ca_certificates)
+                .filter(|path| !SYSTEM.contains(&path.as_str())),
             crl: text(fields.ca_crl),
         };
         let server = ServerTls {
             sni: None,
-            names: fields.subject_alt_names.0.into_iter().filter_map(Line::non_empty).collect(),
+            names: fields
+                .subject_alt_names
+                .0
+                .into_iter()
+                .filter_map(Line::non_empty)
+                .collect(),
             is_unverified: fields.insecure_skip_verify,
             credential: fields.credential_name.and_then(|SecretName(name)| name),
             is_mutual,
@@ -84,7 +92,10 @@ impl TryFrom<Fields> for Tls {
             Mode::IstioMutual if server.names.is_empty() => {
                 Ok(Self(sni.map_or(TlsMode::Mesh, TlsMode::MeshWithSni)))
             }
-            Mode::IstioMutual => Ok(Self(TlsMode::MeshWithNames { sni, names: server.names })),
+            Mode::IstioMutual => Ok(Self(TlsMode::MeshWithNames {
+                sni,
+                names: server.names,
+            })),
             _ if server.credential.is_some() && *server.files != TlsFiles::default() => {
                 Err("has both credentialName and files")
             }

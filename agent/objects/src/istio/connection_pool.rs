@@ -66,8 +66,15 @@ struct TcpKeepalive {
 impl ConnectionPool {
     pub(super) fn tcp_timeouts(&self) -> TcpTimeouts {
         TcpTimeouts {
-            idle: self.tcp.idle_timeout.map(|Time(time)| time).filter(|time| time.as_millis() > 0),
-            max_duration: self.tcp.max_connection_duration.map(|PositiveTime(time)| time),
+            idle: self
+                .tcp
+                .idle_timeout
+                .map(|Time(time)| time)
+                .filter(|time| time.as_millis() > 0),
+            max_duration: self
+                .tcp
+                .max_connection_duration
+                .map(|PositiveTime(time)| time),
         }
     }
 }
@@ -82,7 +89,10 @@ impl From<ConnectionPool> for ConnectionLimits {
             requests: limit(http.http2_max_requests),
             retries: limit(http.max_retries),
             requests_per_connection: limit(http.max_requests_per_connection),
-            idle_timeout: http.idle_timeout.or(tcp.idle_timeout).map(|Time(time)| time),
+            idle_timeout: http
+                .idle_timeout
+                .or(tcp.idle_timeout)
+                .map(|Time(time)| time),
             connect_timeout: time(tcp.connect_timeout),
             max_duration: time(tcp.max_connection_duration),
             concurrent_streams: limit(http.max_concurrent_streams),

@@ -33,7 +33,8 @@ impl TryFrom<TextMatch> for Origin {
     type Error = &'static str;
 
     fn try_from(TextMatch(text): TextMatch) -> Result<Self, Self::Error> {
-        text.map(Self).ok_or("matches every origin; use exact: \"*\" if that is intended")
+        text.map(Self)
+            .ok_or("matches every origin; use exact: \"*\" if that is intended")
     }
 }
 
@@ -50,7 +51,12 @@ enum UnmatchedPreflights {
 impl From<CorsPolicy> for Cors {
     fn from(policy: CorsPolicy) -> Self {
         let texts = |list: List<Line, MAX_ENTRIES>| list.0.into_iter().map(|Line(text)| text);
-        let mut origins: Vec<_> = policy.allow_origins.0.into_iter().map(|Origin(text)| text).collect();
+        let mut origins: Vec<_> = policy
+            .allow_origins
+            .0
+            .into_iter()
+            .map(|Origin(text)| text)
+            .collect();
         if origins.is_empty() {
             origins = texts(policy.allow_origin).map(Text::Exact).collect();
         }

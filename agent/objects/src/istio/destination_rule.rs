@@ -45,8 +45,23 @@ impl TryFrom<List<Subset, 100>> for Subsets {
 
     fn try_from(List(entries): List<Subset, 100>) -> Result<Self, String> {
         let mut subsets = BTreeMap::new();
-        for Subset { name: SubsetName(name), labels, traffic_policy: Policies { policy, ports } } in entries {
-            if subsets.insert(name.clone(), agent_policy::Subset { labels, policy, ports }).is_some() {
+        for Subset {
+            name: SubsetName(name),
+            labels,
+            traffic_policy: Policies { policy, ports },
+        } in entries
+        {
+            if subsets
+                .insert(
+                    name.clone(),
+                    agent_policy::Subset {
+                        labels,
+                        policy,
+                        ports,
+                    },
+                )
+                .is_some()
+            {
                 return Err(format!("has {name:?} twice"));
             }
         }
@@ -60,10 +75,15 @@ impl Kind for DestinationRule {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Spec> { metadata, spec } = document.parse()?;
         let namespace = document.namespace()?;
-        let host = match (Host::try_from(spec.host.clone()), Hostname::try_from(spec.host)) {
+        let host = match (
+            Host::try_from(spec.host.clone()),
+            Hostname::try_from(spec.host),
+        ) {
             (Ok(host), _) => RuleHost::Service(host.into_service(&namespace)),
             (_, Ok(host)) if host.as_str().starts_with('*') => RuleHost::Wildcard(host),
-            (Err(message), _) => return Err(Finding::new(FieldPath::of(&["spec", "host"]), message)),
+            (Err(message), _) => {
+                return Err(Finding::new(FieldPath::of(&["spec", "host"]), message));
+            }
         };
         Ok(Self {
             host,

@@ -61,7 +61,9 @@ impl TryFrom<String> for ApplyTo {
             "VIRTUAL_HOST" => Ok(Self::VirtualHost),
             "HTTP_ROUTE" => Ok(Self::HttpRoute),
             "CLUSTER" => Ok(Self::Cluster),
-            _ => Err("is not supported: use a patch of filters, a VirtualService or a DestinationRule"),
+            _ => Err(
+                "is not supported: use a patch of filters, a VirtualService or a DestinationRule",
+            ),
         }
     }
 }
@@ -76,10 +78,22 @@ struct Change {
 impl ConfigPatch {
     /// Errors have a field below that of the patch.
     fn into_patch(self) -> Result<Patch, Finding> {
-        let Self { apply_to, matching, patch: Change { operation, value } } = self;
+        let Self {
+            apply_to,
+            matching,
+            patch: Change { operation, value },
+        } = self;
         if !matching.includes_this_version() {
-            let (context, operation, clusters) = (matching.context, Operation::OtherVersion, Vec::new());
-            return Ok(Patch { context, port: None, sni: None, proxy: None, operation, clusters });
+            let (context, operation, clusters) =
+                (matching.context, Operation::OtherVersion, Vec::new());
+            return Ok(Patch {
+                context,
+                port: None,
+                sni: None,
+                proxy: None,
+                operation,
+                clusters,
+            });
         }
         let error = |field: &[&str], message: &str| Finding::new(FieldPath::of(field), message);
         let anchor = matching.anchor(apply_to);
@@ -105,25 +119,36 @@ impl ConfigPatch {
             }
             (ApplyTo::NetworkFilter, _, "MERGE") => value::proxy(value).map(Operation::Merge),
             (ApplyTo::Listener, _, "MERGE") => listener::read(value, context),
-            (ApplyTo::RouteConfiguration | ApplyTo::VirtualHost | ApplyTo::HttpRoute, _, "MERGE") => {
+            (
+                ApplyTo::RouteConfiguration | ApplyTo::VirtualHost | ApplyTo::HttpRoute,
+                _,
+                "MERGE",
+            ) => {
                 let mut routes = matching
                     .route_configuration
                     .routes(context)
                     .map_err(|message| error(&["match"], message))?;
-                port = routes.port.take_if(|_| context == PatchContext::SidecarInbound);
-                routes::fields(value, apply_to, context).map(|it| Operation::MergeRoutes(routes, it))
+                port = routes
+                    .port
+                    .take_if(|_| context == PatchContext::SidecarInbound);
+                routes::fields(value, apply_to, context)
+                    .map(|it| Operation::MergeRoutes(routes, it))
             }
             (ApplyTo::Cluster, _, "ADD") => cluster::read(value).map(Operation::AddCluster),
             _ => {
-                let message =
-                    "is not supported here: insert a filter, or use a VirtualService or a DestinationRule";
+                let message = "is not supported here: insert a filter, or use a VirtualService or a DestinationRule";
                 return Err(error(&["patch", "operation"], message));
             }
         };
         let operation = operation.map_err(invalid)?;
-        let is_for_sidecars = matches!(context, PatchContext::SidecarInbound | PatchContext::SidecarOutbound);
-        let is_for_listener =
-            matches!(operation, Operation::InsertListenerFilter(..) | Operation::MergeListener(..));
+        let is_for_sidecars = matches!(
+            context,
+            PatchContext::SidecarInbound | PatchContext::SidecarOutbound
+        );
+        let is_for_listener = matches!(
+            operation,
+            Operation::InsertListenerFilter(..) | Operation::MergeListener(..)
+        );
         if is_for_sidecars && port.is_some() && is_for_listener {
             return Err(error(
                 &["match", "listener"],
@@ -143,15 +168,26 @@ impl ConfigPatch {
 
 fn read(document: &Document<'_>) -> Result<EnvoyFilter, Finding> {
     let Manifest::<Spec> { metadata, spec } = document.parse()?;
-    let patches = spec.config_patches.0.into_iter().enumerate().map(|(index, patch)| {
-        let field = FieldPath::of(&["spec", "configPatches"]).index(index);
-        patch
-            .into_patch()
-            .map(Into::into)
-            .map_err(|finding| Finding { field: field.join(finding.field), ..finding })
-    });
-    let selector =
-        spec.workload_selector.map(|Selector { labels }| selection::Selector { match_labels: labels });
+    let patches = spec
+        .config_patches
+        .0
+        .into_iter()
+        .enumerate()
+        .map(|(index, patch)| {
+            let field = FieldPath::of(&["spec", "configPatches"]).index(index);
+            patch
+                .into_patch()
+                .map(Into::into)
+                .map_err(|finding| Finding {
+                    field: field.join(finding.field),
+                    ..finding
+                })
+        });
+    let selector = spec
+        .workload_selector
+        .map(|Selector { labels }| selection::Selector {
+            match_labels: labels,
+        });
     Ok(EnvoyFilter {
         selection: selection(selector, None, spec.target_refs)?,
         priority: spec.priority,
@@ -161,11 +197,16 @@ fn read(document: &Document<'_>) -> Result<EnvoyFilter, Finding> {
 }
 
 impl Kind for EnvoyFilter {
-    const RESOURCE: Resource =
-        Resource { versions: &["v1alpha3"], ..resource("EnvoyFilter", "EnvoyFilters") };
+    const RESOURCE: Resource = Resource {
+        versions: &["v1alpha3"],
+        ..resource("EnvoyFilter", "EnvoyFilters")
+    };
 
     /// Istio accepts far more, so no finding is an error.
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        read(document).map_err(|finding| Finding { verdict: Verdict::Unsupported, ..finding })
+        read(document).map_err(|finding| Finding {
+            verdict: Verdict::Unsupported,
+            ..finding
+        })
     }
 }

@@ -66,7 +66,10 @@ impl TryFrom<String> for GrpcStatus {
     fn try_from(name: String) -> Result<Self, String> {
         match (0..).zip(GRPC_CODES).find(|(_, code)| *code == name) {
             Some((code, _)) => Ok(Self(code)),
-            None => Err(format!("{:?} is not a gRPC status such as UNAVAILABLE", short(&name))),
+            None => Err(format!(
+                "{:?} is not a gRPC status such as UNAVAILABLE",
+                short(&name)
+            )),
         }
     }
 }
@@ -80,16 +83,29 @@ impl TryFrom<AbortFields> for AbortRule {
             (None, Some(GrpcStatus(code))) => (code, true),
             _ => return Err("requires either httpStatus or grpcStatus"),
         };
-        Ok(Self(Abort { share: fields.percentage.into(), status, is_grpc }))
+        Ok(Self(Abort {
+            share: fields.percentage.into(),
+            status,
+            is_grpc,
+        }))
     }
 }
 
 impl From<FaultRule> for Fault {
     fn from(FaultRule { delay, abort }: FaultRule) -> Self {
         let delay = delay.map(|delay| {
-            let share = delay.percentage.map(Share::from).or_else(|| delay.percent.map(Share::from));
-            Delay { share: share.unwrap_or(Share { millionths: 0 }), time: delay.fixed_delay.0 }
+            let share = delay
+                .percentage
+                .map(Share::from)
+                .or_else(|| delay.percent.map(Share::from));
+            Delay {
+                share: share.unwrap_or(Share { millionths: 0 }),
+                time: delay.fixed_delay.0,
+            }
         });
-        Self { delay, abort: abort.map(|AbortRule(abort)| abort) }
+        Self {
+            delay,
+            abort: abort.map(|AbortRule(abort)| abort),
+        }
     }
 }

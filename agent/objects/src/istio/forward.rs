@@ -50,7 +50,8 @@ impl TryFrom<List<WeightedTarget, 100>> for Targets {
     type Error = &'static str;
 
     fn try_from(List(targets): List<WeightedTarget, 100>) -> Result<Self, Self::Error> {
-        let has_weight = |target: &WeightedTarget| target.weight.is_some_and(|weight| weight.0 != 0);
+        let has_weight =
+            |target: &WeightedTarget| target.weight.is_some_and(|weight| weight.0 != 0);
         if targets.len() > 1 && !targets.iter().any(has_weight) {
             return Err("has several destinations, but none with a weight");
         }
@@ -67,7 +68,11 @@ impl Targets {
         let is_only = self.0.len() == 1;
         let destination = |target: WeightedTarget| WeightedDestination {
             to: Some(target.destination.into_destination(namespace)),
-            weight: if is_only { 1 } else { target.weight.map_or(0, |weight| weight.0) },
+            weight: if is_only {
+                1
+            } else {
+                target.weight.map_or(0, |weight| weight.0)
+            },
             request: target.headers.request.changes,
             host: target.headers.request.host,
             response: target.headers.response.0,
@@ -87,6 +92,9 @@ pub(super) struct MirrorPolicy {
 impl MirrorPolicy {
     pub(super) fn into_mirror(self, namespace: &Namespace) -> Mirror {
         let share = self.percentage.map_or(Share::ALL, Share::from);
-        Mirror { to: self.destination.into_destination(namespace), share }
+        Mirror {
+            to: self.destination.into_destination(namespace),
+            share,
+        }
     }
 }

@@ -155,7 +155,10 @@ impl TryFrom<String> for ServerProtocol {
             "HTTPS" => Ok(Self::Https),
             "TLS" => Ok(Self::Tls),
             "TCP" | "MONGO" | "MYSQL" | "REDIS" => Ok(Self::Tcp),
-            _ => Err(format!("{:?} is not HTTP, HTTP2, GRPC, HTTPS, TLS or TCP", short(&name))),
+            _ => Err(format!(
+                "{:?} is not HTTP, HTTP2, GRPC, HTTPS, TLS or TCP",
+                short(&name)
+            )),
         }
     }
 }
@@ -178,7 +181,10 @@ impl TryFrom<String> for HostFields {
 impl ServerFields {
     fn into_server(self, own: &Namespace) -> Result<Server, Finding> {
         if self.hosts.0.is_empty() {
-            return Err(Finding::new(FieldPath::of(&["hosts"]), "is missing or empty"));
+            return Err(Finding::new(
+                FieldPath::of(&["hosts"]),
+                "is missing or empty",
+            ));
         }
         let host = |HostFields(namespace, name)| ServerHost {
             namespaces: List(vec![namespace]).into_clients(own),
@@ -212,7 +218,13 @@ impl Kind for IstioGateway {
         };
         Ok(Self {
             selector: spec.selector,
-            servers: spec.servers.0.into_iter().enumerate().map(server).collect::<Result<_, _>>()?,
+            servers: spec
+                .servers
+                .0
+                .into_iter()
+                .enumerate()
+                .map(server)
+                .collect::<Result<_, _>>()?,
             created: metadata.creation_timestamp.unwrap_or_default(),
         })
     }

@@ -118,19 +118,29 @@ impl TlsFields {
     ///
     /// # Errors
     /// With a field below that of the server.
-    pub(super) fn into_kind(tls: Option<Self>, protocol: ServerProtocol) -> Result<ServerKind, Finding> {
-        let error = |field: &[&str], message: &str| Err(Finding::new(FieldPath::of(field), message));
+    pub(super) fn into_kind(
+        tls: Option<Self>,
+        protocol: ServerProtocol,
+    ) -> Result<ServerKind, Finding> {
+        let error =
+            |field: &[&str], message: &str| Err(Finding::new(FieldPath::of(field), message));
         let Some(tls) = tls else {
             return match protocol {
-                ServerProtocol::Http | ServerProtocol::GrpcWeb => Ok(ServerKind::Http { redirect: false }),
+                ServerProtocol::Http | ServerProtocol::GrpcWeb => {
+                    Ok(ServerKind::Http { redirect: false })
+                }
                 ServerProtocol::Tcp => Ok(ServerKind::Tcp),
                 ServerProtocol::Https | ServerProtocol::Tls => error(&["tls"], "is missing"),
             };
         };
         if matches!(protocol, ServerProtocol::Http | ServerProtocol::GrpcWeb) {
             return match tls.mode {
-                Mode::Passthrough => Ok(ServerKind::Http { redirect: tls.https_redirect }),
-                Mode::Terminate(_) | Mode::Mesh => error(&["tls", "mode"], "needs the protocol HTTPS or TLS"),
+                Mode::Passthrough => Ok(ServerKind::Http {
+                    redirect: tls.https_redirect,
+                }),
+                Mode::Terminate(_) | Mode::Mesh => {
+                    error(&["tls", "mode"], "needs the protocol HTTPS or TLS")
+                }
             };
         }
         let options = tls
@@ -141,10 +151,18 @@ impl TlsFields {
             Mode::Mesh if options != TlsOptions::default() => {
                 return error(&["tls"], "other fields are not supported with ISTIO_MUTUAL");
             }
-            Mode::Mesh => return Ok(ServerKind::Mesh { is_http: protocol == ServerProtocol::Https }),
+            Mode::Mesh => {
+                return Ok(ServerKind::Mesh {
+                    is_http: protocol == ServerProtocol::Https,
+                });
+            }
             Mode::Terminate(clients) => clients,
         };
-        let names = tls.credential_names.0.into_iter().chain(tls.credential_name);
+        let names = tls
+            .credential_names
+            .0
+            .into_iter()
+            .chain(tls.credential_name);
         let mut credentials: Vec<String> = names.filter_map(|SecretName(name)| name).collect();
         let mut authorities = tls
             .ca_cert_credential_name
@@ -155,17 +173,31 @@ impl TlsFields {
             authorities = mounted_secret(tls.ca_certificates);
         }
         if credentials.is_empty() || (clients.is_some() && authorities.is_none()) {
-            return error(&["tls", "credentialName"], "is missing: name a Secret with a certificate");
+            return error(
+                &["tls", "credentialName"],
+                "is missing: name a Secret with a certificate",
+            );
         }
-        let tls = ServerTls { credentials, clients: authorities.zip(clients), options };
-        Ok(if protocol == ServerProtocol::Https { ServerKind::Https(tls) } else { ServerKind::Tls(tls) })
+        let tls = ServerTls {
+            credentials,
+            clients: authorities.zip(clients),
+            options,
+        };
+        Ok(if protocol == ServerProtocol::Https {
+            ServerKind::Https(tls)
+        } else {
+            ServerKind::Tls(tls)
+        })
     }
 
     /// Errors have the name of a field.
     fn options(&self) -> Result<TlsOptions, (&'static str, &'static str)> {
         // As in Istio, unknown suites are left out. Those of TLS 1.3 cannot be configured.
-        let mut named =
-            self.cipher_suites.0.iter().flat_map(|group| group.trim_matches(['[', ']']).split('|'));
+        let mut named = self
+            .cipher_suites
+            .0
+            .iter()
+            .flat_map(|group| group.trim_matches(['[', ']']).split('|'));
         let options = TlsOptions {
             min_version: self.min_protocol_version.0.unwrap_or_default(),
             max_version: self.max_protocol_version.0,
@@ -174,16 +206,30 @@ impl TlsFields {
                 .filter(|name| CIPHER_SUITES.contains(name))
                 .map(String::from)
                 .collect(),
-            client_names: self.subject_alt_names.0.iter().map(|Name(name)| name.clone()).collect(),
+            client_names: self
+                .subject_alt_names
+                .0
+                .iter()
+                .map(|Name(name)| name.clone())
+                .collect(),
         };
-        if options.max_version.is_some_and(|max| max < options.min_version) {
-            return Err(("maxProtocolVersion", "is below minProtocolVersion, whose default is TLSV1_2"));
+        if options
+            .max_version
+            .is_some_and(|max| max < options.min_version)
+        {
+            return Err((
+                "maxProtocolVersion",
+                "is below minProtocolVersion, whose default is TLSV1_2",
+            ));
         }
         if options.cipher_suites.is_empty()
             && named.next().is_some()
             && options.min_version < TlsVersion::V1_3
         {
-            return Err(("cipherSuites", "has no supported suite, such as ECDHE-RSA-AES256-GCM-SHA384"));
+            return Err((
+                "cipherSuites",
+                "has no supported suite, such as ECDHE-RSA-AES256-GCM-SHA384",
+            ));
         }
         Ok(options)
     }
@@ -191,7 +237,14 @@ impl TlsFields {
 
 /// The Secret with a file that Istio mounts into its gateways: `/etc/istio/ingressgateway-certs/` has `istio-ingressgateway-certs`.
 fn mounted_secret(path: Option<String>) -> Option<String> {
-    let (directory, _) = path.as_ref()?.strip_prefix("/etc/istio/")?.split_once('/')?;
-    let role = directory.strip_suffix("-ca-certs").or_else(|| directory.strip_suffix("-certs"))?;
-    ["ingressgateway", "egressgateway"].contains(&role).then(|| format!("istio-{directory}"))
+    let (directory, _) = path
+        .as_ref()?
+        .strip_prefix("/etc/istio/")?
+        .split_once('/')?;
+    let role = directory
+        .strip_suffix("-ca-certs")
+        .or_else(|| directory.strip_suffix("-certs"))?;
+    ["ingressgateway", "egressgateway"]
+        .contains(&role)
+        .then(|| format!("istio-{directory}"))
 }

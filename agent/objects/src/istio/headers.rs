@@ -102,16 +102,35 @@ impl TryFrom<Operations> for Changes {
         if let Some(HeaderName(name)) = set.keys().chain(add.keys()).find(|name| is_fixed(name)) {
             return Err(format!("{:?} cannot be changed here", short(name)));
         }
-        let has_variables = set.values().chain(add.values()).any(|value| value.literal().is_none());
-        let text =
-            |value: HeaderValue| if has_variables { value.0 } else { value.literal().unwrap_or(value.0) };
+        let has_variables = set
+            .values()
+            .chain(add.values())
+            .any(|value| value.literal().is_none());
+        let text = |value: HeaderValue| {
+            if has_variables {
+                value.0
+            } else {
+                value.literal().unwrap_or(value.0)
+            }
+        };
         let pairs = |map: BTreeMap<HeaderName, HeaderValue>| {
-            map.into_iter().map(|(HeaderName(name), value)| (name, text(value))).collect()
+            map.into_iter()
+                .map(|(HeaderName(name), value)| (name, text(value)))
+                .collect()
         };
         // Envoy cannot remove these, and Istio skips them too.
-        let remove =
-            remove.0.into_iter().filter(|name| !is_fixed(name)).map(|HeaderName(name)| name).collect();
-        Ok(Self(HeaderChanges { set: pairs(set), add: pairs(add), remove, has_variables }))
+        let remove = remove
+            .0
+            .into_iter()
+            .filter(|name| !is_fixed(name))
+            .map(|HeaderName(name)| name)
+            .collect();
+        Ok(Self(HeaderChanges {
+            set: pairs(set),
+            add: pairs(add),
+            remove,
+            has_variables,
+        }))
     }
 }
 
@@ -129,7 +148,10 @@ impl TryFrom<Operations> for RequestChanges {
     fn try_from(mut operations: Operations) -> Result<Self, String> {
         let mut take = |name: &str| {
             let name = HeaderName(name.to_owned());
-            operations.set.remove(&name).or_else(|| operations.add.remove(&name))
+            operations
+                .set
+                .remove(&name)
+                .or_else(|| operations.add.remove(&name))
         };
         let host = HOST_NAMES
             .into_iter()

@@ -31,10 +31,16 @@ impl TryFrom<String> for Host {
     type Error = String;
 
     fn try_from(host: String) -> Result<Self, String> {
-        let in_domain =
-            |(name, domain)| Some((host.strip_suffix(name)?.strip_suffix(".svc.")?, Some(domain)));
-        let suffix =
-            domains().into_iter().find_map(in_domain).or_else(|| Some((host.strip_suffix(".svc")?, None)));
+        let in_domain = |(name, domain)| {
+            Some((
+                host.strip_suffix(name)?.strip_suffix(".svc.")?,
+                Some(domain),
+            ))
+        };
+        let suffix = domains()
+            .into_iter()
+            .find_map(in_domain)
+            .or_else(|| Some((host.strip_suffix(".svc")?, None)));
         let (service, domain) = suffix.unwrap_or((&host, None));
         let parts = match service.split_once('.') {
             Some((name, namespace)) => name.parse().ok().zip(namespace.parse().ok().map(Some)),
@@ -67,22 +73,29 @@ pub(super) fn concerns_services(host: &Hostname) -> bool {
     let is_in = |domain: &str| host.as_str().ends_with(&format!(".svc.{domain}"));
     domains().into_iter().any(|(domain, _)| {
         is_in(domain)
-            || Hostname::try_from(format!("any.svc.{domain}")).is_ok_and(|service| host.covers(&service))
+            || Hostname::try_from(format!("any.svc.{domain}"))
+                .is_ok_and(|service| host.covers(&service))
     })
 }
 
 impl Host {
     fn with_name(host: &Hostname) -> Option<Self> {
         let ServiceId { name, namespace } = host.id()?;
-        Some(Self { name, namespace: Some(namespace), domain: Some(Domain::External) })
+        Some(Self {
+            name,
+            namespace: Some(namespace),
+            domain: Some(Domain::External),
+        })
     }
 
     /// An entry of the `hosts` of a VirtualService, which can also be a wildcard of Services.
     pub(super) fn of_routes(host: &str) -> Result<Self, String> {
         Self::try_from(host.to_owned()).or_else(|message| {
             let in_default_domain = host.strip_suffix(DEFAULT_CLUSTER_DOMAIN);
-            let name =
-                in_default_domain.map_or_else(|| host.to_owned(), |start| [start, cluster_domain()].concat());
+            let name = in_default_domain.map_or_else(
+                || host.to_owned(),
+                |start| [start, cluster_domain()].concat(),
+            );
             let wildcard = Hostname::try_from(name).ok().filter(concerns_services);
             wildcard.as_ref().and_then(Self::with_name).ok_or(message)
         })
@@ -91,7 +104,13 @@ impl Host {
     /// The service that a resource of this namespace means.
     pub(super) fn into_service(self, namespace: &Namespace) -> ServiceRef {
         let namespace = self.namespace.unwrap_or_else(|| namespace.clone());
-        ServiceRef { id: ServiceId { namespace, name: self.name }, domain: self.domain }
+        ServiceRef {
+            id: ServiceId {
+                namespace,
+                name: self.name,
+            },
+            domain: self.domain,
+        }
     }
 }
 
@@ -131,7 +150,10 @@ impl TryFrom<String> for Export {
             "." => Ok(Self::OwnNamespace),
             "*" => Ok(Self::All),
             "~" => Ok(Self::NoNamespace),
-            name => name.parse().map(Self::To).map_err(|error| error.to_string()),
+            name => name
+                .parse()
+                .map(Self::To)
+                .map_err(|error| error.to_string()),
         }
     }
 }

@@ -48,7 +48,11 @@ impl TryFrom<String> for MatchedName {
     type Error = String;
 
     fn try_from(name: String) -> Result<Self, String> {
-        Ok(Self(if claim_path(&name).is_some() { name } else { HeaderName::try_from(name)?.0 }))
+        Ok(Self(if claim_path(&name).is_some() {
+            name
+        } else {
+            HeaderName::try_from(name)?.0
+        }))
     }
 }
 
@@ -56,15 +60,22 @@ impl TryFrom<Fields> for Match {
     type Error = String;
 
     fn try_from(fields: Fields) -> Result<Self, String> {
-        if fields.headers.len() + fields.without_headers.len() + fields.query_params.len() > MAX_CONDITIONS {
+        if fields.headers.len() + fields.without_headers.len() + fields.query_params.len()
+            > MAX_CONDITIONS
+        {
             return Err(format!("has more than {MAX_CONDITIONS} conditions"));
         }
         let text = |condition: Option<TextMatch>| condition.and_then(|TextMatch(text)| text);
         let is = |TextMatch(text)| text.map_or(ValueMatch::Present, ValueMatch::Is);
         let is_not = |TextMatch(text)| text.map_or(ValueMatch::Absent, ValueMatch::IsNot);
-        let with = fields.headers.into_iter().map(|(MatchedName(name), value)| (name, is(value)));
-        let without =
-            fields.without_headers.into_iter().map(|(MatchedName(name), value)| (name, is_not(value)));
+        let with = fields
+            .headers
+            .into_iter()
+            .map(|(MatchedName(name), value)| (name, is(value)));
+        let without = fields
+            .without_headers
+            .into_iter()
+            .map(|(MatchedName(name), value)| (name, is_not(value)));
         let conditions = HttpMatch {
             path: text(fields.uri).map(Path::Text),
             ignore_path_case: fields.ignore_uri_case,
@@ -81,6 +92,9 @@ impl TryFrom<Fields> for Match {
             client_namespace: fields.source_namespace,
             client_labels: fields.source_labels,
         };
-        Ok(Self { gateways: fields.gateways, conditions })
+        Ok(Self {
+            gateways: fields.gateways,
+            conditions,
+        })
     }
 }

@@ -77,7 +77,11 @@ impl TryFrom<String> for BodyText {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        if text.len() > MAX_BODY { Err(format!("has more than {MAX_BODY} bytes")) } else { Ok(Self(text)) }
+        if text.len() > MAX_BODY {
+            Err(format!("has more than {MAX_BODY} bytes"))
+        } else {
+            Ok(Self(text))
+        }
     }
 }
 
@@ -85,8 +89,15 @@ impl HttpRoute {
     /// The VirtualService that has the rules for these requests.
     pub(super) fn delegate(&self, own: &Namespace) -> Option<ObjectKey> {
         let Delegate { name, namespace } = self.delegate.as_ref()?;
-        let namespace = if namespace.is_empty() { own.as_str() } else { namespace };
-        Some(ObjectKey { namespace: namespace.into(), name: name.as_str().into() })
+        let namespace = if namespace.is_empty() {
+            own.as_str()
+        } else {
+            namespace
+        };
+        Some(ObjectKey {
+            namespace: namespace.into(),
+            name: name.as_str().into(),
+        })
     }
 
     /// The conditions, and the rule without them, in a resource of this namespace. With a delegate, it forwards requests to no
@@ -100,19 +111,33 @@ impl HttpRoute {
     ) -> Result<(Matches<HttpMatch>, HttpRule), Finding> {
         let error = |field, message: &str| Err(Finding::new(FieldPath::of(&[field]), message));
         let is_forwarded = !self.route.is_empty();
-        let actions =
-            (is_forwarded, self.delegate.is_some(), self.redirect.take(), self.direct_response.take());
-        let headers = self.headers.as_ref().map(|headers| headers.response.0.clone()).unwrap_or_default();
+        let actions = (
+            is_forwarded,
+            self.delegate.is_some(),
+            self.redirect.take(),
+            self.direct_response.take(),
+        );
+        let headers = self
+            .headers
+            .as_ref()
+            .map(|headers| headers.response.0.clone())
+            .unwrap_or_default();
         let action = match actions {
             (true, false, None, None) | (false, true, None, None) => None,
             (false, false, Some(RedirectRule(redirect)), None) => {
-                Some(Action::Redirect(Redirect { headers, ..redirect }))
+                Some(Action::Redirect(Redirect {
+                    headers,
+                    ..redirect
+                }))
             }
-            (false, false, None, Some(DirectResponse { status, body })) => {
-                Some(Action::Respond { status: status.0, body: body.string.0, headers })
-            }
+            (false, false, None, Some(DirectResponse { status, body })) => Some(Action::Respond {
+                status: status.0,
+                body: body.string.0,
+                headers,
+            }),
             _ => {
-                let message = "requires exactly one of route, redirect, directResponse and delegate";
+                let message =
+                    "requires exactly one of route, redirect, directResponse and delegate";
                 return Err(Finding::new(FieldPath::default(), message));
             }
         };
@@ -126,29 +151,51 @@ impl HttpRoute {
             Some(action) => action,
             None => Action::Forward(Box::new(self.into_forward(namespace))),
         };
-        Ok((matches, HttpRule { name, matches: Vec::new(), action }))
+        Ok((
+            matches,
+            HttpRule {
+                name,
+                matches: Vec::new(),
+                action,
+            },
+        ))
     }
 
     /// The first field that is set and requires forwarding. Mirrors and `corsPolicy` are valid without it, but have no effect: Envoy's
     /// CORS filter skips redirects and direct responses, also in Istio.
     fn field_of_forwarding(&self) -> Option<&'static str> {
-        let fields = [("rewrite", self.rewrite.is_some()), ("fault", self.fault.is_some())];
-        fields.into_iter().find_map(|(field, is_set)| is_set.then_some(field))
+        let fields = [
+            ("rewrite", self.rewrite.is_some()),
+            ("fault", self.fault.is_some()),
+        ];
+        fields
+            .into_iter()
+            .find_map(|(field, is_set)| is_set.then_some(field))
     }
 
     fn into_forward(self, namespace: &Namespace) -> Forward {
         let rewrite = self.rewrite.unwrap_or_default();
         let headers = self.headers.unwrap_or_default();
-        let (host, mut to) = (rewrite.host.or(headers.request.host), self.route.into_destinations(namespace));
+        let (host, mut to) = (
+            rewrite.host.or(headers.request.host),
+            self.route.into_destinations(namespace),
+        );
         if host.is_some() {
             to.iter_mut().for_each(|to| to.host = None);
         }
-        let share = self.mirror_percentage.map(Share::from).or_else(|| self.mirror_percent.map(Share::from));
+        let share = self
+            .mirror_percentage
+            .map(Share::from)
+            .or_else(|| self.mirror_percent.map(Share::from));
         let mirror = self.mirror.map(|target| Mirror {
             to: target.into_destination(namespace),
             share: share.unwrap_or(Share::ALL),
         });
-        let mirrors = self.mirrors.0.into_iter().map(|mirror| mirror.into_mirror(namespace));
+        let mirrors = self
+            .mirrors
+            .0
+            .into_iter()
+            .map(|mirror| mirror.into_mirror(namespace));
         Forward {
             to,
             missing_status: None,
@@ -156,7 +203,10 @@ impl HttpRoute {
             response: headers.response.0,
             path: rewrite.path,
             host,
-            timeout: self.timeout.map(|Time(time)| time).filter(|time| !time.is_zero()),
+            timeout: self
+                .timeout
+                .map(|Time(time)| time)
+                .filter(|time| !time.is_zero()),
             retries: self.retries.map(|RetryRule(retries)| retries),
             fault: self.fault.map(Into::into).unwrap_or_default(),
             mirrors: mirror.into_iter().chain(mirrors).collect(),

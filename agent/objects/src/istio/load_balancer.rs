@@ -72,9 +72,10 @@ impl TryFrom<String> for Simple {
             "LEAST_REQUEST" | "LEAST_CONN" => Ok(Self(Some(Balancing::LeastRequest))),
             "RANDOM" => Ok(Self(Some(Balancing::Random))),
             "PASSTHROUGH" => Ok(Self(Some(Balancing::Passthrough))),
-            other => {
-                Err(format!("{:?} is not ROUND_ROBIN, LEAST_REQUEST, RANDOM or PASSTHROUGH", short(other)))
-            }
+            other => Err(format!(
+                "{:?} is not ROUND_ROBIN, LEAST_REQUEST, RANDOM or PASSTHROUGH",
+                short(other)
+            )),
         }
     }
 }
@@ -119,8 +120,18 @@ struct CookieAttribute {
 impl TryFrom<Cookie> for HashKey {
     type Error = &'static str;
 
-    fn try_from(Cookie { name, path, ttl, attributes }: Cookie) -> Result<Self, Self::Error> {
-        let attribute = |CookieAttribute { name: Line(name), value }| {
+    fn try_from(
+        Cookie {
+            name,
+            path,
+            ttl,
+            attributes,
+        }: Cookie,
+    ) -> Result<Self, Self::Error> {
+        let attribute = |CookieAttribute {
+                             name: Line(name),
+                             value,
+                         }| {
             let value = value.and_then(Line::non_empty).unwrap_or_default();
             if name.is_empty() || name.len().max(value.len()) > MAX_ATTRIBUTE {
                 return Err("has a cookie attribute without a name, or with more than 256 bytes");
@@ -146,16 +157,26 @@ impl TryFrom<HashFields> for ConsistentHash {
 
     fn try_from(fields: HashFields) -> Result<Self, Self::Error> {
         let keys = [
-            fields.http_header_name.map(|HeaderName(name)| HashKey::Header(name)),
+            fields
+                .http_header_name
+                .map(|HeaderName(name)| HashKey::Header(name)),
             fields.http_cookie.map(HashKey::try_from).transpose()?,
             fields.use_source_ip.then_some(HashKey::Client),
-            fields.http_query_parameter_name.map(|Name(name)| HashKey::QueryParameter(name)),
+            fields
+                .http_query_parameter_name
+                .map(|Name(name)| HashKey::QueryParameter(name)),
         ];
-        let size = fields.ring_hash.get("minimumRingSize").unwrap_or(&fields.minimum_ring_size);
+        let size = fields
+            .ring_hash
+            .get("minimumRingSize")
+            .unwrap_or(&fields.minimum_ring_size);
         let size = size.as_u64().filter(|size| *size > 0).unwrap_or(RING_SIZE);
         let mut keys = keys.into_iter().flatten();
         match (keys.next(), keys.next()) {
-            (Some(key), None) => Ok(Self { key, ring_size: fields.maglev.is_none().then_some(size) }),
+            (Some(key), None) => Ok(Self {
+                key,
+                ring_size: fields.maglev.is_none().then_some(size),
+            }),
             _ => Err(
                 "requires exactly one of httpHeaderName, httpCookie, useSourceIp and httpQueryParameterName",
             ),
@@ -175,14 +196,20 @@ impl TryFrom<Fields> for LoadBalancer {
             }
         };
         let curve = fields.warmup.as_ref().map(|warm_up| WarmUpCurve {
-            minimum: warm_up.minimum_percent.map(|PercentValue(millionths)| Share { millionths }),
+            minimum: warm_up
+                .minimum_percent
+                .map(|PercentValue(millionths)| Share { millionths }),
             aggression_thousandths: warm_up
                 .aggression
                 .map(|Aggression(value)| value)
                 .filter(|value| *value > 0),
         });
-        let warm_up = fields.warmup.map(|warm_up| warm_up.duration).or(fields.warmup_duration_secs);
-        let is_zone_aware = fields.locality_lb_setting.is_none() && fields.zone_aware_lb_setting.is_some();
+        let warm_up = fields
+            .warmup
+            .map(|warm_up| warm_up.duration)
+            .or(fields.warmup_duration_secs);
+        let is_zone_aware =
+            fields.locality_lb_setting.is_none() && fields.zone_aware_lb_setting.is_some();
         let locality = fields.locality_lb_setting.or(fields.zone_aware_lb_setting);
         Ok(Self(TrafficPolicy {
             balancing,

@@ -46,10 +46,14 @@ impl TryFrom<String> for Pattern {
         let part = |part: &&str| (*part != "*").then(|| (*part).to_owned());
         match text.split('/').collect::<Vec<_>>().as_slice() {
             parts if parts.contains(&"") => Err(format!("{:?} has an empty part", short(&text))),
-            [region] => Ok(Self(LocalityPattern { region: part(region), zone: None })),
-            [region, zone] | [region, zone, "*"] => {
-                Ok(Self(LocalityPattern { region: part(region), zone: part(zone) }))
-            }
+            [region] => Ok(Self(LocalityPattern {
+                region: part(region),
+                zone: None,
+            })),
+            [region, zone] | [region, zone, "*"] => Ok(Self(LocalityPattern {
+                region: part(region),
+                zone: part(zone),
+            })),
             _ => Err(format!("{:?}: subzones are not supported", short(&text))),
         }
     }
@@ -68,7 +72,9 @@ impl TryFrom<BTreeMap<String, u32>> for Shares {
         {
             return Err("requires weights from 1 to 100 whose sum is 100".to_owned());
         }
-        let shares = shares.into_iter().map(|(to, share)| Ok((Pattern::try_from(to)?.0, share)));
+        let shares = shares
+            .into_iter()
+            .map(|(to, share)| Ok((Pattern::try_from(to)?.0, share)));
         shares.collect::<Result<_, String>>().map(Self)
     }
 }
@@ -82,8 +88,9 @@ impl TryFrom<String> for Priority {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let (key, value) =
-            text.split_once('=').map_or((text.as_str(), None), |(key, value)| (key, Some(value)));
+        let (key, value) = text
+            .split_once('=')
+            .map_or((text.as_str(), None), |(key, value)| (key, Some(value)));
         let label = match key {
             "topology.istio.io/network" => TopologyLabel::Network,
             "topology.istio.io/cluster" => TopologyLabel::Cluster,
@@ -114,21 +121,30 @@ impl TryFrom<Fields> for LocalityLbSetting {
         if !(distribute.is_empty() || (failover.is_empty() && priority.is_empty())) {
             return Err("has both distribute and failover or failoverPriority");
         }
-        if failover
-            .iter()
-            .any(|Failover { from, to }| from == to || [from, to].iter().any(|it| it.contains(['/', '*'])))
-        {
+        if failover.iter().any(|Failover { from, to }| {
+            from == to || [from, to].iter().any(|it| it.contains(['/', '*']))
+        }) {
             return Err("failover requires two different regions, without zones and wildcards");
         }
         Ok(Self(match enabled {
             Some(false) => LocalityLb::Disabled,
             _ if distribute.is_empty() => LocalityLb::Failover {
-                priority: priority.into_iter().filter_map(|Priority(label)| label).collect(),
+                priority: priority
+                    .into_iter()
+                    .filter_map(|Priority(label)| label)
+                    .collect(),
                 // The first entry of a region counts.
-                regions: failover.into_iter().rev().map(|Failover { from, to }| (from, to)).collect(),
+                regions: failover
+                    .into_iter()
+                    .rev()
+                    .map(|Failover { from, to }| (from, to))
+                    .collect(),
             },
             _ => LocalityLb::Distribute(
-                distribute.into_iter().map(|entry| (entry.from.0, entry.to.0)).collect(),
+                distribute
+                    .into_iter()
+                    .map(|entry| (entry.from.0, entry.to.0))
+                    .collect(),
             ),
         }))
     }

@@ -17,14 +17,24 @@ pub(super) fn place(name: &str, own: &Namespace) -> GatewayRef {
         return None;
     }
     let (namespace, name) = if let Some((namespace, name)) = name.split_once('/') {
-        (if namespace == "." { own.as_str() } else { namespace }, name)
+        (
+            if namespace == "." {
+                own.as_str()
+            } else {
+                namespace
+            },
+            name,
+        )
     } else if let Some((name, domain)) = name.split_once('.') {
         // The oldest form: `public.shop` or `public.shop.svc.cluster.local`.
         (domain.split('.').next().unwrap_or_default(), name)
     } else {
         (own.as_str(), name)
     };
-    Some(ObjectKey { namespace: namespace.into(), name: name.into() })
+    Some(ObjectKey {
+        namespace: namespace.into(),
+        name: name.into(),
+    })
 }
 
 /// Conditions of a rule, with the places at which each applies; none: everywhere.
@@ -33,9 +43,17 @@ pub(super) struct Matches<M>(Vec<(Vec<GatewayRef>, M)>);
 
 impl<M: Clone> Matches<M> {
     /// The names are those in a resource of the namespace `own`.
-    pub(super) fn new(matches: impl IntoIterator<Item = (Vec<String>, M)>, own: &Namespace) -> Self {
+    pub(super) fn new(
+        matches: impl IntoIterator<Item = (Vec<String>, M)>,
+        own: &Namespace,
+    ) -> Self {
         let places = |names: Vec<String>| names.iter().map(|name| place(name, own)).collect();
-        Self(matches.into_iter().map(|(names, condition)| (places(names), condition)).collect())
+        Self(
+            matches
+                .into_iter()
+                .map(|(names, condition)| (places(names), condition))
+                .collect(),
+        )
     }
 
     pub(super) fn len(&self) -> usize {

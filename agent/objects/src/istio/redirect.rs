@@ -57,11 +57,15 @@ impl TryFrom<RedirectFields> for RedirectRule {
     type Error = &'static str;
 
     fn try_from(fields: RedirectFields) -> Result<Self, Self::Error> {
-        let (host, port_of_host) =
-            fields.authority.and_then(Line::non_empty).map_or((None, None), split_port);
+        let (host, port_of_host) = fields
+            .authority
+            .and_then(Line::non_empty)
+            .map_or((None, None), split_port);
         let port = match (fields.port, port_of_host, fields.derive_port) {
             (Some(_), _, Some(_)) => return Err("has both port and derivePort"),
-            (Some(Port(port)), _, None) | (None, Some(port), None) => RedirectPort::Number(port.get()),
+            (Some(Port(port)), _, None) | (None, Some(port), None) => {
+                RedirectPort::Number(port.get())
+            }
             (None, _, Some(DerivedPort::FromRequestPort)) if host.is_some() => RedirectPort::Keep,
             (None, _, Some(DerivedPort::FromRequestPort)) => RedirectPort::OfListener,
             (None, _, Some(DerivedPort::FromProtocolDefault)) => RedirectPort::OfScheme,
@@ -72,7 +76,9 @@ impl TryFrom<RedirectFields> for RedirectRule {
         let uri = fields.uri.and_then(Line::non_empty);
         let path = match (uri, fields.prefix_rewrite.and_then(Line::non_empty)) {
             (Some(_), Some(_)) => return Err("has both uri and prefixRewrite"),
-            (uri, prefix) => uri.map(PathRewrite::Full).or_else(|| prefix.map(PathRewrite::Prefix)),
+            (uri, prefix) => uri
+                .map(PathRewrite::Full)
+                .or_else(|| prefix.map(PathRewrite::Prefix)),
         };
         let scheme = fields.scheme.map(|scheme| match scheme {
             Scheme::Http => "http".to_owned(),
@@ -81,13 +87,25 @@ impl TryFrom<RedirectFields> for RedirectRule {
         if path.is_none() && host.is_none() && scheme.is_none() && port == RedirectPort::Keep {
             return Err("requires uri, authority, port or scheme");
         }
-        let status = fields.redirect_code.map_or(301, |RedirectStatus(status)| status);
-        Ok(Self(Redirect { scheme, host, port, path, status, headers: Default::default() }))
+        let status = fields
+            .redirect_code
+            .map_or(301, |RedirectStatus(status)| status);
+        Ok(Self(Redirect {
+            scheme,
+            host,
+            port,
+            path,
+            status,
+            headers: Default::default(),
+        }))
     }
 }
 
 fn split_port(authority: String) -> (Option<String>, Option<NonZeroU16>) {
-    match authority.rsplit_once(':').map(|(host, port)| (host.to_owned(), port.parse())) {
+    match authority
+        .rsplit_once(':')
+        .map(|(host, port)| (host.to_owned(), port.parse()))
+    {
         Some((host, Ok(port))) => (Some(host), Some(port)),
         _ => (Some(authority), None),
     }
@@ -121,15 +139,28 @@ impl TryFrom<RewriteFields> for Rewrite {
     type Error = &'static str;
 
     fn try_from(fields: RewriteFields) -> Result<Self, Self::Error> {
-        let path = match (fields.uri.and_then(Line::non_empty), fields.uri_regex_rewrite) {
+        let path = match (
+            fields.uri.and_then(Line::non_empty),
+            fields.uri_regex_rewrite,
+        ) {
             (Some(_), Some(_)) => return Err("has both uri and uriRegexRewrite"),
             // The neutral rule replaces the whole path if the rule matched an exact one, as Istio does.
             (Some(uri), None) => Some(PathRewrite::Prefix(uri)),
-            (None, Some(RegexRewrite { pattern, rewrite: Line(replacement) })) => {
-                Some(PathRewrite::Regex { pattern, replacement })
-            }
+            (
+                None,
+                Some(RegexRewrite {
+                    pattern,
+                    rewrite: Line(replacement),
+                }),
+            ) => Some(PathRewrite::Regex {
+                pattern,
+                replacement,
+            }),
             (None, None) => None,
         };
-        Ok(Self { path, host: fields.authority.and_then(Line::non_empty) })
+        Ok(Self {
+            path,
+            host: fields.authority.and_then(Line::non_empty),
+        })
     }
 }

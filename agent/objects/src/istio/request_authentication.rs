@@ -78,7 +78,8 @@ struct ClaimToHeader {
 
 impl JwtRule {
     fn issuer(self, field: &FieldPath) -> Result<TokenIssuer, Finding> {
-        let invalid = |name: &str, message: &str| Err(Finding::new(field.clone().key(name), message));
+        let invalid =
+            |name: &str, message: &str| Err(Finding::new(field.clone().key(name), message));
         if self.issuer.is_empty() && self.jwks_uri.is_empty() {
             return invalid("issuer", "is empty: only a rule with jwksUri needs none");
         }
@@ -89,7 +90,9 @@ impl JwtRule {
                 return invalid("jwks", "is not a JWK set: {\"keys\": [{\"kty\": ...}]}");
             }
             (false, true) => TokenKeys::Inline(self.jwks),
-            (true, false) if !is_url(&self.jwks_uri) => return invalid("jwksUri", "is not an HTTP URL"),
+            (true, false) if !is_url(&self.jwks_uri) => {
+                return invalid("jwksUri", "is not an HTTP URL");
+            }
             (true, false) => TokenKeys::Url(self.jwks_uri),
             // No keys can be found, so all tokens of this issuer are invalid.
             (true, true) if !is_url(&self.issuer) => TokenKeys::Inline(NO_KEYS.to_owned()),
@@ -99,7 +102,10 @@ impl JwtRule {
             name: header.name.0,
             prefix: header.prefix.map(|Line(prefix)| prefix).unwrap_or_default(),
         };
-        let claim = |claim: ClaimToHeader| ClaimHeader { name: claim.header.0, claim: claim.claim };
+        let claim = |claim: ClaimToHeader| ClaimHeader {
+            name: claim.header.0,
+            claim: claim.claim,
+        };
         Ok(TokenIssuer {
             issuer: self.issuer,
             audiences: self.audiences,
@@ -109,7 +115,11 @@ impl JwtRule {
             cookies: self.from_cookies,
             is_forwarded: self.forward_original_token,
             claims_header: self.output_payload_to_header.map(|HeaderName(name)| name),
-            claim_headers: self.output_claim_to_headers.into_iter().map(claim).collect(),
+            claim_headers: self
+                .output_claim_to_headers
+                .into_iter()
+                .map(claim)
+                .collect(),
             space_delimited_claims: self.space_delimited_claims.0,
             is_required: self.presence == Presence::Required,
         })
@@ -128,12 +138,23 @@ impl Kind for RequestAuthentication {
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Option<Spec>> { spec, .. } = document.parse()?;
-        let Spec { selector, target_ref, target_refs, jwt_rules } = spec.unwrap_or_default();
-        let issuer =
-            |(index, rule): (usize, JwtRule)| rule.issuer(&FieldPath::of(&["spec", "jwtRules"]).index(index));
+        let Spec {
+            selector,
+            target_ref,
+            target_refs,
+            jwt_rules,
+        } = spec.unwrap_or_default();
+        let issuer = |(index, rule): (usize, JwtRule)| {
+            rule.issuer(&FieldPath::of(&["spec", "jwtRules"]).index(index))
+        };
         Ok(Self {
             selection: policy_selection(selector, target_ref, target_refs)?,
-            issuers: jwt_rules.0.into_iter().enumerate().map(issuer).collect::<Result<_, _>>()?,
+            issuers: jwt_rules
+                .0
+                .into_iter()
+                .enumerate()
+                .map(issuer)
+                .collect::<Result<_, _>>()?,
         })
     }
 }
@@ -147,7 +168,8 @@ mod tests {
     fn decode(rule: &Value) -> Result<RequestAuthentication, String> {
         let metadata = json!({ "namespace": "demo", "name": "a" });
         let object = json!({ "metadata": metadata, "spec": { "jwtRules": [rule] } });
-        crate::decode(&Document::from_value(&object).unwrap()).map_err(|finding| finding.to_string())
+        crate::decode(&Document::from_value(&object).unwrap())
+            .map_err(|finding| finding.to_string())
     }
 
     #[test]
@@ -155,17 +177,32 @@ mod tests {
         let keys = |rule: Value| decode(&rule).map(|policy| policy.issuers[0].url());
         let issuer = "https://id.example.com/";
         let configuration = "https://id.example.com/.well-known/openid-configuration";
-        assert_eq!(keys(json!({ "issuer": issuer })), Ok(Some(configuration.to_owned())));
+        assert_eq!(
+            keys(json!({ "issuer": issuer })),
+            Ok(Some(configuration.to_owned()))
+        );
         let url = "https://id.example.com/keys";
-        assert_eq!(keys(json!({ "issuer": "a", "jwksUri": url })), Ok(Some(url.to_owned())));
+        assert_eq!(
+            keys(json!({ "issuer": "a", "jwksUri": url })),
+            Ok(Some(url.to_owned()))
+        );
         assert_eq!(keys(json!({ "jwksUri": url })), Ok(Some(url.to_owned())));
         let jwks = json!({ "keys": [{ "kty": "RSA" }] }).to_string();
         assert_eq!(keys(json!({ "issuer": "a", "jwks": jwks })), Ok(None));
         for (rule, expected) in [
-            (json!({ "issuer": "a", "jwksUri": "file:///etc/keys" }), "is not an HTTP URL"),
+            (
+                json!({ "issuer": "a", "jwksUri": "file:///etc/keys" }),
+                "is not an HTTP URL",
+            ),
             (json!({ "jwks": jwks }), "spec.jwtRules[0].issuer: is empty"),
-            (json!({ "issuer": "a", "jwks": "{}" }), "spec.jwtRules[0].jwks: is not a JWK set"),
-            (json!({ "issuer": "a", "jwks": jwks, "jwksUri": url }), "cannot be combined"),
+            (
+                json!({ "issuer": "a", "jwks": "{}" }),
+                "spec.jwtRules[0].jwks: is not a JWK set",
+            ),
+            (
+                json!({ "issuer": "a", "jwks": jwks, "jwksUri": url }),
+                "cannot be combined",
+            ),
             (
                 json!({ "issuer": "a", "jwksUri": url, "fromHeaders": [{ "name": "a b" }] }),
                 "name of a header",

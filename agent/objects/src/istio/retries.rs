@@ -74,15 +74,27 @@ impl TryFrom<String> for Conditions {
 
     fn try_from(list: String) -> Result<Self, String> {
         let mut conditions = Self::default();
-        for condition in list.split(',').map(str::trim).filter(|condition| !condition.is_empty()) {
+        for condition in list
+            .split(',')
+            .map(str::trim)
+            .filter(|condition| !condition.is_empty())
+        {
             match condition.parse() {
                 Ok(status @ 100..=599) => conditions.on_status.push(status),
                 _ if CONDITIONS.contains(&condition) => conditions.on.push(condition.to_owned()),
-                _ => return Err(format!("{:?} is not a condition for retries of Envoy", short(condition))),
+                _ => {
+                    return Err(format!(
+                        "{:?} is not a condition for retries of Envoy",
+                        short(condition)
+                    ));
+                }
             }
         }
         if !conditions.on_status.is_empty()
-            && !conditions.on.iter().any(|condition| condition == STATUS_CODES)
+            && !conditions
+                .on
+                .iter()
+                .any(|condition| condition == STATUS_CODES)
         {
             conditions.on.push(STATUS_CODES.to_owned());
         }

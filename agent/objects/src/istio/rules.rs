@@ -50,16 +50,34 @@ impl Rules {
                 field: field.clone().index(index).join(finding.field),
                 ..finding
             })?;
-            Ok(Http { matches, rule, delegate, is_removed: false })
+            Ok(Http {
+                matches,
+                rule,
+                delegate,
+                is_removed: false,
+            })
         };
-        let http: Vec<Http> = http.into_iter().enumerate().map(convert).collect::<Result<_, Finding>>()?;
+        let http: Vec<Http> = http
+            .into_iter()
+            .enumerate()
+            .map(convert)
+            .collect::<Result<_, Finding>>()?;
         if http.iter().map(|one| one.matches.len()).sum::<usize>() > MAX_MATCHES {
-            return Err(Finding::new(field, format!("has more than {MAX_MATCHES} matches")));
+            return Err(Finding::new(
+                field,
+                format!("has more than {MAX_MATCHES} matches"),
+            ));
         }
         Ok(Self {
             http,
-            tls: tls.into_iter().map(|route| route.into_rule(namespace)).collect(),
-            tcp: tcp.into_iter().map(|route| route.into_rule(namespace)).collect(),
+            tls: tls
+                .into_iter()
+                .map(|route| route.into_rule(namespace))
+                .collect(),
+            tcp: tcp
+                .into_iter()
+                .map(|route| route.into_rule(namespace))
+                .collect(),
         })
     }
 
@@ -67,28 +85,55 @@ impl Rules {
     pub(super) fn sni_hosts(&self) -> impl Iterator<Item = (FieldPath, &Hostname)> {
         let rules = self.tls.iter().enumerate();
         let matches = rules.flat_map(|(rule, (matches, _))| {
-            matches.all().enumerate().map(move |(index, TlsMatch(hosts, ..))| (rule, index, hosts))
+            matches
+                .all()
+                .enumerate()
+                .map(move |(index, TlsMatch(hosts, ..))| (rule, index, hosts))
         });
         matches.flat_map(|(rule, index, hosts)| {
-            let field = FieldPath::of(&["spec", "tls"]).index(rule).key("match").index(index).key("sniHosts");
-            hosts.iter().enumerate().map(move |(index, host)| (field.clone().index(index), host))
+            let field = FieldPath::of(&["spec", "tls"])
+                .index(rule)
+                .key("match")
+                .index(index)
+                .key("sniHosts");
+            hosts
+                .iter()
+                .enumerate()
+                .map(move |(index, host)| (field.clone().index(index), host))
         })
     }
 
     pub(super) fn destinations(&self) -> impl Iterator<Item = &Destination> {
-        let streams = self.tls.iter().flat_map(|(_, to)| to).chain(self.tcp.iter().flat_map(|(_, to)| to));
-        self.http.iter().flat_map(|http| http.rule.action.destinations()).chain(streams.map(|(to, _)| to))
+        let streams = self
+            .tls
+            .iter()
+            .flat_map(|(_, to)| to)
+            .chain(self.tcp.iter().flat_map(|(_, to)| to));
+        self.http
+            .iter()
+            .flat_map(|http| http.rule.action.destinations())
+            .chain(streams.map(|(to, _)| to))
     }
 
     pub(super) fn destinations_mut(&mut self) -> impl Iterator<Item = &mut Destination> {
         let (tls, tcp) = (self.tls.iter_mut(), self.tcp.iter_mut());
-        let streams = tls.flat_map(|(_, to)| to).chain(tcp.flat_map(|(_, to)| to)).map(|(to, _)| to);
-        self.http.iter_mut().flat_map(|http| http.rule.action.destinations_mut()).chain(streams)
+        let streams = tls
+            .flat_map(|(_, to)| to)
+            .chain(tcp.flat_map(|(_, to)| to))
+            .map(|(to, _)| to);
+        self.http
+            .iter_mut()
+            .flat_map(|http| http.rule.action.destinations_mut())
+            .chain(streams)
     }
 
     pub(super) fn remove_delegate(&mut self, delegate: &ObjectKey) {
         // The other rules keep their positions.
-        for rule in self.http.iter_mut().filter(|rule| rule.delegate.as_ref() == Some(delegate)) {
+        for rule in self
+            .http
+            .iter_mut()
+            .filter(|rule| rule.delegate.as_ref() == Some(delegate))
+        {
             rule.is_removed = true;
         }
     }
@@ -96,10 +141,28 @@ impl Rules {
     /// What a resource says at a place. `routes` has its other properties.
     pub(super) fn at(&self, place: &GatewayRef, mut routes: HttpRoutes) -> VirtualService {
         let (mut positions, mut delegations) = (Vec::new(), Vec::new());
-        let rules = self.http.iter().enumerate().filter(|(_, rule)| !rule.is_removed);
-        for (position, Http { matches, rule, delegate, .. }) in rules {
-            let Some(matches) = matches.at(place) else { continue };
-            let rule = HttpRule { matches, ..rule.clone() };
+        let rules = self
+            .http
+            .iter()
+            .enumerate()
+            .filter(|(_, rule)| !rule.is_removed);
+        for (
+            position,
+            Http {
+                matches,
+                rule,
+                delegate,
+                ..
+            },
+        ) in rules
+        {
+            let Some(matches) = matches.at(place) else {
+                continue;
+            };
+            let rule = HttpRule {
+                matches,
+                ..rule.clone()
+            };
             if let Some(to) = delegate.clone() {
                 delegations.push(Delegation { position, to, rule });
             } else {
@@ -111,14 +174,33 @@ impl Rules {
         let applies = |client: &ClientMatch| place.is_none() || client.is_any();
         let tls = self.tls.iter().flat_map(|(matches, to)| {
             let matches = matches.at(place).unwrap_or_default().into_iter();
-            matches.map(|TlsMatch(hosts, port, client)| TlsRule { hosts, port, to: to.clone(), client })
+            matches.map(|TlsMatch(hosts, port, client)| TlsRule {
+                hosts,
+                port,
+                to: to.clone(),
+                client,
+            })
         });
         let tcp = self.tcp.iter().flat_map(|(matches, to)| {
-            let ports = matches.at(place).into_iter().flat_map(TcpMatch::ports_by_client);
-            ports.map(|(client, ports)| TcpRule { ports, to: to.clone(), client })
+            let ports = matches
+                .at(place)
+                .into_iter()
+                .flat_map(TcpMatch::ports_by_client);
+            ports.map(|(client, ports)| TcpRule {
+                ports,
+                to: to.clone(),
+                client,
+            })
         });
         let tls = tls.filter(|rule| applies(&rule.client)).collect();
         let tcp = tcp.filter(|rule| applies(&rule.client)).collect();
-        VirtualService { routes, positions, tls, tcp, delegations, for_gateways: None }
+        VirtualService {
+            routes,
+            positions,
+            tls,
+            tcp,
+            delegations,
+            for_gateways: None,
+        }
     }
 }

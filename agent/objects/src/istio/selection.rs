@@ -49,14 +49,19 @@ pub(crate) fn policy_selection(
             (GATEWAY_API, "GatewayClass") if name == "istio-waypoint" => all_waypoints = true,
             ("" | "core", "Service") => services.push(name),
             _ => {
-                let field = FieldPath::of(&["spec", "targetRefs"]).index(index).key("kind");
-                let message =
-                    "is not supported: only Services, Gateways and the GatewayClass istio-waypoint are";
+                let field = FieldPath::of(&["spec", "targetRefs"])
+                    .index(index)
+                    .key("kind");
+                let message = "is not supported: only Services, Gateways and the GatewayClass istio-waypoint are";
                 return Err(Finding::new(field, message));
             }
         }
     }
-    Ok(Selection::Attached { gateways, services, all_waypoints })
+    Ok(Selection::Attached {
+        gateways,
+        services,
+        all_waypoints,
+    })
 }
 
 /// Pods with labels, or Gateways.
@@ -78,7 +83,16 @@ pub(crate) fn selection(
             return Ok(target.name);
         }
         let message = "is not supported: only Gateways of the group gateway.networking.k8s.io are";
-        Err(Finding::new(field.clone().index(index).key("kind"), message))
+        Err(Finding::new(
+            field.clone().index(index).key("kind"),
+            message,
+        ))
     };
-    Ok(Selection::Gateways(targets.into_iter().enumerate().map(name).collect::<Result<_, _>>()?))
+    Ok(Selection::Gateways(
+        targets
+            .into_iter()
+            .enumerate()
+            .map(name)
+            .collect::<Result<_, _>>()?,
+    ))
 }

@@ -43,13 +43,18 @@ impl TryFrom<String> for Host {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let host = Hostname::try_from(text.clone()).map_err(|error| format!("{:?} {error}", short(&text)))?;
+        let host = Hostname::try_from(text.clone())
+            .map_err(|error| format!("{:?} {error}", short(&text)))?;
         if concerns_services(&host) && host.as_str().starts_with('*') {
-            return Err(format!("{host} includes the names of Services: list each host"));
+            return Err(format!(
+                "{host} includes the names of Services: list each host"
+            ));
         }
         match host.id() {
             Some(_) => Ok(Self(host)),
-            None => Err(format!("{host} is not supported: its domain is missing or too long")),
+            None => Err(format!(
+                "{host} is not supported: its domain is missing or too long"
+            )),
         }
     }
 }
@@ -85,7 +90,10 @@ impl TryFrom<String> for ServicePortProtocol {
             "HTTPS" | "TLS" => Ok(Self::Tls),
             "TCP" | "MONGO" | "MYSQL" | "REDIS" | "" => Ok(Self::Tcp),
             "UDP" => Err("UDP is not supported: sidecars do not see datagrams".to_owned()),
-            _ => Err(format!("{:?} is not HTTP, HTTP2, GRPC, HTTPS, TLS or TCP", short(&name))),
+            _ => Err(format!(
+                "{:?} is not HTTP, HTTP2, GRPC, HTTPS, TLS or TCP",
+                short(&name)
+            )),
         }
     }
 }
@@ -117,7 +125,14 @@ impl TryFrom<String> for Mode {
 }
 
 impl From<PortFields> for EntryPort {
-    fn from(PortFields { number, name, protocol, target_port }: PortFields) -> Self {
+    fn from(
+        PortFields {
+            number,
+            name,
+            protocol,
+            target_port,
+        }: PortFields,
+    ) -> Self {
         Self {
             number: number.0,
             target: target_port.unwrap_or(number).0,
@@ -140,7 +155,11 @@ impl Kind for ServiceEntry {
         let namespace = document.namespace()?;
         let resolution = spec.resolution.0.unwrap_or(Resolution::Original);
         // Without resolution, Istio ignores the selector.
-        let selector = if resolution == Resolution::Original { None } else { spec.workload_selector };
+        let selector = if resolution == Resolution::Original {
+            None
+        } else {
+            spec.workload_selector
+        };
         let entry = Self {
             hosts: spec.hosts.0.into_iter().map(|Host(host)| host).collect(),
             addresses: spec
@@ -154,13 +173,20 @@ impl Kind for ServiceEntry {
             endpoints: spec.endpoints.0.into_iter().map(Into::into).collect(),
             selector: selector.unwrap_or_default().labels,
             is_internal: spec.location == Location::MeshInternal,
-            names: spec.subject_alt_names.0.into_iter().filter_map(Line::non_empty).collect(),
+            names: spec
+                .subject_alt_names
+                .0
+                .into_iter()
+                .filter_map(Line::non_empty)
+                .collect(),
             clients: spec.export_to.into_clients(&namespace),
             created: metadata.creation_timestamp.unwrap_or_default(),
             is_confined: false,
         };
         match validation::first_error(&entry) {
-            Some((field, message)) => Err(Finding::new(FieldPath::of(&["spec"]).join(field), message)),
+            Some((field, message)) => {
+                Err(Finding::new(FieldPath::of(&["spec"]).join(field), message))
+            }
             None => Ok(entry),
         }
     }

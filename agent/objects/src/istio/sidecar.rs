@@ -61,10 +61,18 @@ impl TryFrom<String> for DefaultEndpoint {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let address =
-            if text.starts_with(':') { format!("0.0.0.0{text}") } else { text }.parse::<SocketAddr>().ok();
-        match address.filter(|address| address.ip().is_loopback() || address.ip().is_unspecified()) {
-            Some(address) if PROXY_PORTS.contains(&address.port()) => Err("is a port of the sidecar"),
+        let address = if text.starts_with(':') {
+            format!("0.0.0.0{text}")
+        } else {
+            text
+        }
+        .parse::<SocketAddr>()
+        .ok();
+        match address.filter(|address| address.ip().is_loopback() || address.ip().is_unspecified())
+        {
+            Some(address) if PROXY_PORTS.contains(&address.port()) => {
+                Err("is a port of the sidecar")
+            }
             Some(address) => Ok(Self(address)),
             None => Err("is not supported; 127.0.0.1:PORT, 0.0.0.0:PORT and their IPv6 forms are"),
         }
@@ -80,7 +88,9 @@ impl TryFrom<String> for Bind {
 
     fn try_from(address: String) -> Result<Self, Self::Error> {
         let is_any = ["", "0.0.0.0", "::"].contains(&address.as_str());
-        is_any.then_some(Self).ok_or("is not supported: the sidecar gets all connections of the pod")
+        is_any
+            .then_some(Self)
+            .ok_or("is not supported: the sidecar gets all connections of the pod")
     }
 }
 
@@ -109,8 +119,12 @@ impl TryFrom<String> for Host {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let invalid =
-            || format!("{:?} is not a namespace and a host, such as ./* or */api.example.com", short(&text));
+        let invalid = || {
+            format!(
+                "{:?} is not a namespace and a host, such as ./* or */api.example.com",
+                short(&text)
+            )
+        };
         let (namespace, host) = text.split_once('/').ok_or_else(invalid)?;
         let is_excluded = namespace.starts_with('~');
         let namespace = match namespace.strip_prefix('~').unwrap_or(namespace) {
@@ -120,7 +134,14 @@ impl TryFrom<String> for Host {
             name => EgressNamespace::Named(name.parse().map_err(|_| invalid())?),
         };
         let host = Hostname::try_from(host.to_owned()).map_err(|_| invalid())?;
-        Ok(Self(EgressHost { namespace, host, port: None }, is_excluded))
+        Ok(Self(
+            EgressHost {
+                namespace,
+                host,
+                port: None,
+            },
+            is_excluded,
+        ))
     }
 }
 
@@ -141,12 +162,21 @@ impl Kind for Sidecar {
                     || host.namespace != EgressNamespace::Any
                     || host.host != Hostname::any()
                 {
-                    if is_excluded { &mut excluded } else { &mut hosts }.push(EgressHost { port, ..host });
+                    if is_excluded {
+                        &mut excluded
+                    } else {
+                        &mut hosts
+                    }
+                    .push(EgressHost { port, ..host });
                 }
             }
         }
         let ingress = spec.ingress.unwrap_or_default().0.into_iter().map(
-            |Ingress { port, default_endpoint, .. }| {
+            |Ingress {
+                 port,
+                 default_endpoint,
+                 ..
+             }| {
                 let EntryPort { number, app, .. } = port.into();
                 (
                     number.get(),

@@ -41,7 +41,11 @@ pub(super) enum TcpMatch {
 
 impl TcpMatch {
     fn new(port: Option<NonZeroU16>, client: ClientMatch) -> Self {
-        if client.is_any() { Self::Port(port) } else { Self::Clients(port, client) }
+        if client.is_any() {
+            Self::Port(port)
+        } else {
+            Self::Clients(port, client)
+        }
     }
 
     /// The ports of each kind of client; empty: all. No matches apply to all connections.
@@ -57,7 +61,13 @@ impl TcpMatch {
             }
         }
         ports.into_iter().map(|(client, ports)| {
-            (client, ports.into_iter().collect::<Option<Vec<_>>>().unwrap_or_default())
+            (
+                client,
+                ports
+                    .into_iter()
+                    .collect::<Option<Vec<_>>>()
+                    .unwrap_or_default(),
+            )
         })
     }
 }
@@ -79,8 +89,18 @@ impl TryFrom<List<WeightedTarget, 100>> for Targets {
 
     fn try_from(List(targets): List<WeightedTarget, 100>) -> Result<Self, Self::Error> {
         let is_only = targets.len() == 1;
-        let weighted = |WeightedTarget { destination, weight }| {
-            (destination, if is_only { 1 } else { weight.map_or(0, |weight| weight.0) })
+        let weighted = |WeightedTarget {
+                            destination,
+                            weight,
+                        }| {
+            (
+                destination,
+                if is_only {
+                    1
+                } else {
+                    weight.map_or(0, |weight| weight.0)
+                },
+            )
         };
         let targets: Vec<(IstioDestination, u32)> = targets.into_iter().map(weighted).collect();
         if targets.iter().all(|(_, weight)| *weight == 0) {
@@ -92,17 +112,32 @@ impl TryFrom<List<WeightedTarget, 100>> for Targets {
 
 impl Targets {
     pub(super) fn into_destinations(self, namespace: &Namespace) -> Vec<(Destination, u32)> {
-        self.0.into_iter().map(|(target, weight)| (target.into_destination(namespace), weight)).collect()
+        self.0
+            .into_iter()
+            .map(|(target, weight)| (target.into_destination(namespace), weight))
+            .collect()
     }
 }
 
 impl TcpRoute {
     /// The conditions and destinations in a resource of this namespace.
-    pub(super) fn into_rule(self, namespace: &Namespace) -> (Matches<TcpMatch>, Vec<(Destination, u32)>) {
+    pub(super) fn into_rule(
+        self,
+        namespace: &Namespace,
+    ) -> (Matches<TcpMatch>, Vec<(Destination, u32)>) {
         let matches = self.matches.0.into_iter().map(|one| {
-            let client = ClientMatch { namespace: one.source_namespace, labels: one.source_labels };
-            (one.gateways, TcpMatch::new(one.port.map(|Port(port)| port), client))
+            let client = ClientMatch {
+                namespace: one.source_namespace,
+                labels: one.source_labels,
+            };
+            (
+                one.gateways,
+                TcpMatch::new(one.port.map(|Port(port)| port), client),
+            )
         });
-        (Matches::new(matches, namespace), self.route.into_destinations(namespace))
+        (
+            Matches::new(matches, namespace),
+            self.route.into_destinations(namespace),
+        )
     }
 }

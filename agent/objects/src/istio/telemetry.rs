@@ -101,7 +101,11 @@ impl Expression {
 }
 
 fn names<const MAX: usize>(providers: List<ProviderRef, MAX>) -> Vec<String> {
-    providers.0.into_iter().map(|provider| provider.name.0).collect()
+    providers
+        .0
+        .into_iter()
+        .map(|provider| provider.name.0)
+        .collect()
 }
 
 impl From<AccessLogging> for AccessLogRule {
@@ -110,14 +114,20 @@ impl From<AccessLogging> for AccessLogRule {
             mode: rule.r#match.unwrap_or_default().mode.into(),
             providers: names(rule.providers),
             disabled: rule.disabled.unwrap_or_default(),
-            filter: rule.filter.and_then(|filter| filter.expression?.non_empty()),
+            filter: rule
+                .filter
+                .and_then(|filter| filter.expression?.non_empty()),
         }
     }
 }
 
 impl Kind for Telemetry {
-    const RESOURCE: Resource =
-        Resource::namespaced("telemetry.istio.io", &["v1", "v1alpha1"], "Telemetry", "Telemetries");
+    const RESOURCE: Resource = Resource::namespaced(
+        "telemetry.istio.io",
+        &["v1", "v1alpha1"],
+        "Telemetry",
+        "Telemetries",
+    );
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Option<Spec>> { metadata, spec } = document.parse()?;

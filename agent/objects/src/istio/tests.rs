@@ -17,7 +17,16 @@ fn decode<K: Kind + PartialEq + std::fmt::Debug>(spec: &Value) -> Result<K, Stri
     let document = Document::from_value(&object).unwrap();
     let from_file = crate::decode::<K>(&document);
     let text = object.to_string();
-    assert_eq!(crate::decode(&Document::from_json(document.key().clone(), &text)), from_file);
-    let prefix = |finding: &Finding| if finding.verdict == Verdict::Unused { "ignored: " } else { "" };
+    assert_eq!(
+        crate::decode(&Document::from_json(document.key().clone(), &text)),
+        from_file
+    );
+    let prefix = |finding: &Finding| {
+        if finding.verdict == Verdict::Unused {
+            "ignored: "
+        } else {
+            ""
+        }
+    };
     from_file.map_err(|finding| format!("{}{finding}", prefix(&finding)))
 }

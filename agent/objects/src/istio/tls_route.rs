@@ -43,11 +43,23 @@ struct Match {
 
 impl TlsRoute {
     /// The conditions and destinations in a resource of this namespace.
-    pub(super) fn into_rule(self, namespace: &Namespace) -> (Matches<TlsMatch>, Vec<(Destination, u32)>) {
+    pub(super) fn into_rule(
+        self,
+        namespace: &Namespace,
+    ) -> (Matches<TlsMatch>, Vec<(Destination, u32)>) {
         let matches = self.matches.0.into_iter().map(|one| {
-            let client = ClientMatch { namespace: one.source_namespace, labels: one.source_labels };
-            (one.gateways, TlsMatch(one.sni_hosts.0, one.port.map(|Port(port)| port), client))
+            let client = ClientMatch {
+                namespace: one.source_namespace,
+                labels: one.source_labels,
+            };
+            (
+                one.gateways,
+                TlsMatch(one.sni_hosts.0, one.port.map(|Port(port)| port), client),
+            )
         });
-        (Matches::new(matches, namespace), self.route.into_destinations(namespace))
+        (
+            Matches::new(matches, namespace),
+            self.route.into_destinations(namespace),
+        )
     }
 }

@@ -48,9 +48,17 @@ struct RetryBudgetSpec {
 impl From<RetryBudgetSpec> for RetryBudget {
     fn from(fields: RetryBudgetSpec) -> Self {
         Self {
-            share: Share { millionths: fields.percent.map_or(200_000, |PercentValue(share)| share) },
-            min_retries: fields.min_retry_concurrency.and_then(Number::non_zero).unwrap_or(3),
-            interval: fields.budget_interval.map(|Time(time)| time).filter(|time| time.as_millis() > 0),
+            share: Share {
+                millionths: fields.percent.map_or(200_000, |PercentValue(share)| share),
+            },
+            min_retries: fields
+                .min_retry_concurrency
+                .and_then(Number::non_zero)
+                .unwrap_or(3),
+            interval: fields
+                .budget_interval
+                .map(|Time(time)| time)
+                .filter(|time| time.as_millis() > 0),
         }
     }
 }
@@ -77,8 +85,12 @@ impl TryFrom<List<PortFields, 1_000>> for Ports {
         let mut ports = BTreeMap::new();
         for fields in entries {
             let number = fields.port.number.0.get();
-            let policy =
-                policy(fields.load_balancer, fields.connection_pool, fields.outlier_detection, fields.tls);
+            let policy = policy(
+                fields.load_balancer,
+                fields.connection_pool,
+                fields.outlier_detection,
+                fields.tls,
+            );
             if ports.insert(number, policy).is_some() {
                 return Err(format!("has port {number} twice"));
             }
@@ -97,9 +109,17 @@ impl From<Fields> for Policies {
                 .unwrap_or_default(),
             retry_budget: fields.retry_budget.map(Into::into),
             proxy_protocol: fields.proxy_protocol.map(|protocol| protocol.version),
-            ..policy(fields.load_balancer, fields.connection_pool, fields.outlier_detection, fields.tls)
+            ..policy(
+                fields.load_balancer,
+                fields.connection_pool,
+                fields.outlier_detection,
+                fields.tls,
+            )
         };
-        Self { policy, ports: fields.port_level_settings.0 }
+        Self {
+            policy,
+            ports: fields.port_level_settings.0,
+        }
     }
 }
 
@@ -141,9 +161,12 @@ impl From<OutlierDetectionSpec> for OutlierDetection {
             server_errors: count(fields.consecutive_server_errors),
             gateway_errors: count(fields.consecutive_gateway_errors),
             deprecated_errors: fields.consecutive_errors.and_then(Count::non_zero),
-            local_errors: fields
-                .split_external_local_origin_errors
-                .then(|| fields.consecutive_local_origin_failures.and_then(Count::non_zero).unwrap_or(5)),
+            local_errors: fields.split_external_local_origin_errors.then(|| {
+                fields
+                    .consecutive_local_origin_failures
+                    .and_then(Count::non_zero)
+                    .unwrap_or(5)
+            }),
             interval: fields.interval.map(|PositiveTime(time)| time),
             ejection_time: fields.base_ejection_time.map(|PositiveTime(time)| time),
             max_ejected_percent: fields.max_ejection_percent.and_then(Percent::non_zero),

@@ -16,9 +16,15 @@ macro_rules! unsupported {
 
             fn decode(_: &Document<'_>) -> Result<Self, Finding> {
                 let kind = Self::RESOURCE.kind;
-                let message =
-                    format!("{kind} is not supported, and has no effect. {}", fields::instead_of(kind));
-                Err(Finding { field: FieldPath::of(&["kind"]), message, verdict: Verdict::Unsupported })
+                let message = format!(
+                    "{kind} is not supported, and has no effect. {}",
+                    fields::instead_of(kind)
+                );
+                Err(Finding {
+                    field: FieldPath::of(&["kind"]),
+                    message,
+                    verdict: Verdict::Unsupported,
+                })
             }
         }
     };
@@ -29,5 +35,8 @@ const fn extension(kind: &'static str, plural: &'static str) -> Resource {
 }
 
 unsupported!(WasmPlugin, extension("WasmPlugin", "WasmPlugins"));
-unsupported!(TrafficExtension, extension("TrafficExtension", "TrafficExtensions"));
+unsupported!(
+    TrafficExtension,
+    extension("TrafficExtension", "TrafficExtensions")
+);
 unsupported!(ProxyConfig, resource("ProxyConfig", "ProxyConfigs"));

@@ -52,7 +52,8 @@ impl TryFrom<i64> for Port {
 
     fn try_from(number: i64) -> Result<Self, String> {
         let port = u16::try_from(number).ok().and_then(NonZeroU16::new);
-        port.map(Self).ok_or_else(|| format!("{number} is not a port number; 1 to 65535 are"))
+        port.map(Self)
+            .ok_or_else(|| format!("{number} is not a port number; 1 to 65535 are"))
     }
 }
 
@@ -105,13 +106,17 @@ impl TryFrom<f64> for PercentValue {
 
 impl From<Percentage> for Share {
     fn from(percentage: Percentage) -> Self {
-        Self { millionths: percentage.value.0 }
+        Self {
+            millionths: percentage.value.0,
+        }
     }
 }
 
 impl From<Percent> for Share {
     fn from(percent: Percent) -> Self {
-        Self { millionths: percent.0 * 10_000 }
+        Self {
+            millionths: percent.0 * 10_000,
+        }
     }
 }
 
@@ -124,7 +129,12 @@ impl TryFrom<String> for Time {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let invalid = || format!("{:?} is not a duration such as 1.5s, 300ms or 1h", short(&text));
+        let invalid = || {
+            format!(
+                "{:?} is not a duration such as 1.5s, 300ms or 1h",
+                short(&text)
+            )
+        };
         let mut rest = text.as_str();
         let mut total = Duration::ZERO;
         while !rest.is_empty() && rest != "0" {
@@ -140,11 +150,19 @@ impl TryFrom<String> for Time {
                 _ => return Err(invalid()),
             };
             let part = number.parse::<f64>().map_err(|_| invalid())? * seconds;
-            let sum = Duration::try_from_secs_f64(part).ok().and_then(|part| total.checked_add(part));
-            total = sum.filter(|sum| *sum <= MAX_DURATION).ok_or("is longer than 292 years")?;
+            let sum = Duration::try_from_secs_f64(part)
+                .ok()
+                .and_then(|part| total.checked_add(part));
+            total = sum
+                .filter(|sum| *sum <= MAX_DURATION)
+                .ok_or("is longer than 292 years")?;
             rest = next;
         }
-        if text.is_empty() { Err(invalid()) } else { Ok(Self(total)) }
+        if text.is_empty() {
+            Err(invalid())
+        } else {
+            Ok(Self(total))
+        }
     }
 }
 
@@ -166,7 +184,11 @@ impl TryFrom<Time> for PositiveTime {
     type Error = &'static str;
 
     fn try_from(Time(time): Time) -> Result<Self, Self::Error> {
-        if time < Duration::from_millis(1) { Err("is shorter than 1ms") } else { Ok(Self(time)) }
+        if time < Duration::from_millis(1) {
+            Err("is shorter than 1ms")
+        } else {
+            Ok(Self(time))
+        }
     }
 }
 

@@ -2,7 +2,9 @@
 
 use std::num::NonZeroU16;
 
-use agent_policy::{ClientMatch, Destination, Hostname, HttpRoutes, HttpRule, Order, Parent, TcpRule};
+use agent_policy::{
+    ClientMatch, Destination, Hostname, HttpRoutes, HttpRule, Order, Parent, TcpRule,
+};
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
@@ -96,13 +98,21 @@ impl Kind for VirtualService {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Spec> { metadata, spec } = document.parse()?;
         let namespace = document.namespace()?;
-        let places: Vec<GatewayRef> = spec.gateways.0.iter().map(|name| place(name, &namespace)).collect();
+        let places: Vec<GatewayRef> = spec
+            .gateways
+            .0
+            .iter()
+            .map(|name| place(name, &namespace))
+            .collect();
         let is_for_sidecars = places.is_empty() || places.contains(&None);
         let names: Vec<ObjectKey> = places.into_iter().flatten().collect();
         let hosts = spec.hosts.0;
         let is_delegate = names.is_empty() && hosts.is_empty();
-        let parents =
-            if is_for_sidecars { parents(&hosts, !names.is_empty(), &namespace)? } else { Vec::new() };
+        let parents = if is_for_sidecars {
+            parents(&hosts, !names.is_empty(), &namespace)?
+        } else {
+            Vec::new()
+        };
         let rules = Rules::new(spec.http.0, spec.tls.0, spec.tcp.0, &namespace)?;
         let routes = HttpRoutes {
             parents,
@@ -119,7 +129,11 @@ impl Kind for VirtualService {
             if let Some((field, _)) = rules.sni_hosts().find(|(_, name)| !is_allowed(name)) {
                 return Err(Finding::new(field, "is not within spec.hosts"));
             }
-            service.for_gateways = Some(Box::new(ForGateways { names, hosts, rules }));
+            service.for_gateways = Some(Box::new(ForGateways {
+                names,
+                hosts,
+                rules,
+            }));
         } else if service.routes.rules.is_empty()
             && service.tcp.is_empty()
             && service.tls.is_empty()
@@ -136,18 +150,30 @@ impl VirtualService {
     /// What it says at a gateway. `None` if it is not for the gateway.
     pub fn at(&self, gateway: &ObjectKey) -> Option<Self> {
         let ForGateways { names, rules, .. } = self.for_gateways.as_deref()?;
-        let HttpRoutes { clients, order, created, .. } = &self.routes;
+        let HttpRoutes {
+            clients,
+            order,
+            created,
+            ..
+        } = &self.routes;
         let applies = names.is_empty() || names.contains(gateway);
         applies.then(|| {
             let (clients, order, created) = (clients.clone(), *order, created.clone());
-            let routes = HttpRoutes { parents: Vec::new(), rules: Vec::new(), clients, order, created };
+            let routes = HttpRoutes {
+                parents: Vec::new(),
+                rules: Vec::new(),
+                clients,
+                order,
+                created,
+            };
             rules.at(&Some(gateway.clone()), routes)
         })
     }
 
     /// Removes the rules that delegate to a resource, for sidecars and for gateways.
     pub fn remove_delegate(&mut self, delegate: &ObjectKey) {
-        self.delegations.retain(|delegation| delegation.to != *delegate);
+        self.delegations
+            .retain(|delegation| delegation.to != *delegate);
         if let Some(for_gateways) = &mut self.for_gateways {
             for_gateways.rules.remove_delegate(delegate);
         }
@@ -155,35 +181,73 @@ impl VirtualService {
 
     /// All destinations and mirrors, for sidecars and for gateways.
     pub fn destinations(&self) -> impl Iterator<Item = &Destination> {
-        let rules = self.routes.rules.iter().chain(self.delegations.iter().map(|one| &one.rule));
+        let rules = self
+            .routes
+            .rules
+            .iter()
+            .chain(self.delegations.iter().map(|one| &one.rule));
         let tls = self.tls.iter().flat_map(|rule| &rule.to);
-        let streams = tls.chain(self.tcp.iter().flat_map(|rule| &rule.to)).map(|(to, _)| to);
-        let at_gateways = self.for_gateways.iter().flat_map(|own| own.rules.destinations());
-        rules.flat_map(|rule| rule.action.destinations()).chain(streams).chain(at_gateways)
+        let streams = tls
+            .chain(self.tcp.iter().flat_map(|rule| &rule.to))
+            .map(|(to, _)| to);
+        let at_gateways = self
+            .for_gateways
+            .iter()
+            .flat_map(|own| own.rules.destinations());
+        rules
+            .flat_map(|rule| rule.action.destinations())
+            .chain(streams)
+            .chain(at_gateways)
     }
 
     /// The same as [`Self::destinations`], to change them.
     pub fn destinations_mut(&mut self) -> impl Iterator<Item = &mut Destination> {
-        let rules = self.routes.rules.iter_mut().chain(self.delegations.iter_mut().map(|one| &mut one.rule));
+        let rules = self
+            .routes
+            .rules
+            .iter_mut()
+            .chain(self.delegations.iter_mut().map(|one| &mut one.rule));
         let tls = self.tls.iter_mut().flat_map(|rule| &mut rule.to);
-        let streams = tls.chain(self.tcp.iter_mut().flat_map(|rule| &mut rule.to)).map(|(to, _)| to);
-        let at_gateways = self.for_gateways.iter_mut().flat_map(|own| own.rules.destinations_mut());
-        rules.flat_map(|rule| rule.action.destinations_mut()).chain(streams).chain(at_gateways)
+        let streams = tls
+            .chain(self.tcp.iter_mut().flat_map(|rule| &mut rule.to))
+            .map(|(to, _)| to);
+        let at_gateways = self
+            .for_gateways
+            .iter_mut()
+            .flat_map(|own| own.rules.destinations_mut());
+        rules
+            .flat_map(|rule| rule.action.destinations_mut())
+            .chain(streams)
+            .chain(at_gateways)
     }
 
     /// Whether others can delegate to it.
     pub fn is_delegate(&self) -> bool {
-        self.routes.parents.is_empty() && self.for_gateways.as_ref().is_none_or(|own| own.hosts.is_empty())
+        self.routes.parents.is_empty()
+            && self
+                .for_gateways
+                .as_ref()
+                .is_none_or(|own| own.hosts.is_empty())
     }
 }
 
 /// The services that the rules apply to; none if other resources delegate to this one. If the resource is also for gateways, the
 /// hosts that sidecars cannot have, such as `*`, are for them.
-fn parents(hosts: &[String], has_gateways: bool, namespace: &Namespace) -> Result<Vec<Parent>, Finding> {
+fn parents(
+    hosts: &[String],
+    has_gateways: bool,
+    namespace: &Namespace,
+) -> Result<Vec<Parent>, Finding> {
     let parent = |(index, host): (usize, &String)| match Host::of_routes(host) {
-        Ok(host) => Some(Ok(Parent { service: host.into_service(namespace), port: None })),
+        Ok(host) => Some(Ok(Parent {
+            service: host.into_service(namespace),
+            port: None,
+        })),
         Err(_) if has_gateways => None,
-        Err(message) => Some(Err(Finding::new(FieldPath::of(&["spec", "hosts"]).index(index), message))),
+        Err(message) => Some(Err(Finding::new(
+            FieldPath::of(&["spec", "hosts"]).index(index),
+            message,
+        ))),
     };
     hosts.iter().enumerate().filter_map(parent).collect()
 }
@@ -195,7 +259,8 @@ fn hostnames(hosts: Vec<String>, is_delegate: bool) -> Result<Vec<Hostname>, Fin
         return Err(Finding::new(field, "is missing or empty"));
     }
     let hostname = |(index, host): (usize, String)| {
-        Hostname::try_from(host).map_err(|error| Finding::new(field.clone().index(index), error.to_string()))
+        Hostname::try_from(host)
+            .map_err(|error| Finding::new(field.clone().index(index), error.to_string()))
     };
     hosts.into_iter().enumerate().map(hostname).collect()
 }

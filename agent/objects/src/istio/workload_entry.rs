@@ -52,15 +52,19 @@ impl TryFrom<String> for EndpointAddress {
     type Error = String;
 
     fn try_from(address: String) -> Result<Self, String> {
-        let is_name =
-            || Hostname::try_from(address.clone()).is_ok_and(|name| !name.as_str().starts_with('*'));
+        let is_name = || {
+            Hostname::try_from(address.clone()).is_ok_and(|name| !name.as_str().starts_with('*'))
+        };
         let is_socket = address
             .strip_prefix("unix://")
             .is_some_and(|path| path.starts_with('/') && path.len() <= MAX_SOCKET_PATH);
         if address.parse::<IpAddr>().is_ok() || is_name() || is_socket {
             Ok(Self(address))
         } else {
-            Err(format!("{:?} is neither an IP address nor a DNS name", short(&address)))
+            Err(format!(
+                "{:?} is neither an IP address nor a DNS name",
+                short(&address)
+            ))
         }
     }
 }
@@ -69,7 +73,11 @@ impl From<WorkloadEntrySpec> for WorkloadEntry {
     fn from(endpoint: WorkloadEntrySpec) -> Self {
         Self {
             address: endpoint.address.0,
-            ports: endpoint.ports.into_iter().map(|(name, port)| (name, port.0)).collect(),
+            ports: endpoint
+                .ports
+                .into_iter()
+                .map(|(name, port)| (name, port.0))
+                .collect(),
             labels: endpoint.labels,
             weight: endpoint.weight.and_then(Number::non_zero).unwrap_or(1),
             service_account: Some(endpoint.service_account).filter(|account| !account.is_empty()),
@@ -100,16 +108,30 @@ impl Kind for WorkloadEntry {
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest { metadata, spec } = document.parse()?;
-        let mut entry = Self { created: metadata.creation_timestamp.unwrap_or_default(), ..Self::from(spec) };
+        let mut entry = Self {
+            created: metadata.creation_timestamp.unwrap_or_default(),
+            ..Self::from(spec)
+        };
         entry.labels.extend(metadata.labels);
-        let annotation = |name| Some(metadata.annotations.as_ref()?.get(name)?.as_str()?.to_owned());
-        entry.machine = annotation(TOKEN_HASH).zip(metadata.uid).map(|(token_hash, uid)| Registration {
-            uid,
-            token_hash,
-            key_hash: annotation(KEY_HASH),
-            has_reported: annotation(READY).is_some(),
-            ports: entry.ports.values().map(|port| port.get()).collect(),
-        });
+        let annotation = |name| {
+            Some(
+                metadata
+                    .annotations
+                    .as_ref()?
+                    .get(name)?
+                    .as_str()?
+                    .to_owned(),
+            )
+        };
+        entry.machine = annotation(TOKEN_HASH)
+            .zip(metadata.uid)
+            .map(|(token_hash, uid)| Registration {
+                uid,
+                token_hash,
+                key_hash: annotation(KEY_HASH),
+                has_reported: annotation(READY).is_some(),
+                ports: entry.ports.values().map(|port| port.get()).collect(),
+            });
         Ok(entry)
     }
 }

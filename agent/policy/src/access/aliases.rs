@@ -23,11 +23,17 @@ impl TrustDomainAliases {
             policies.flat_map(|policy| &mut Arc::make_mut(policy).rules)
         {
             for condition in from.iter_mut().flatten().chain(when) {
-                let Attribute::Identity(clients) = &mut condition.attribute else { continue };
-                let paths: Vec<_> =
-                    clients.iter().filter_map(|client| self.workload_path(client, own)).collect();
+                let Attribute::Identity(clients) = &mut condition.attribute else {
+                    continue;
+                };
+                let paths: Vec<_> = clients
+                    .iter()
+                    .filter_map(|client| self.workload_path(client, own))
+                    .collect();
                 for domain in self.0.iter().filter(|alias| *alias != own).chain([own]) {
-                    let equal = paths.iter().map(|(glob, path)| glob(format!("{domain}/ns/{path}")));
+                    let equal = paths
+                        .iter()
+                        .map(|(glob, path)| glob(format!("{domain}/ns/{path}")));
                     clients.extend(equal.map(ClientIdentity::Principal));
                 }
             }
@@ -35,11 +41,21 @@ impl TrustDomainAliases {
     }
 
     /// What follows `/ns/` in the identities of the clients. So no alias includes an east-west gateway, whose clients have no identity.
-    fn workload_path(&self, client: &ClientIdentity, own: &TrustDomain) -> Option<(GlobKind, String)> {
+    fn workload_path(
+        &self,
+        client: &ClientIdentity,
+        own: &TrustDomain,
+    ) -> Option<(GlobKind, String)> {
         let in_equal_domain = |text: &str| {
             let (domain, path) = text.split_once('/')?;
-            let path = path.strip_prefix("ns/").or_else(|| path.is_empty().then_some(""))?;
-            self.0.iter().chain([own]).any(|equal| equal.as_str() == domain).then(|| path.to_owned())
+            let path = path
+                .strip_prefix("ns/")
+                .or_else(|| path.is_empty().then_some(""))?;
+            self.0
+                .iter()
+                .chain([own])
+                .any(|equal| equal.as_str() == domain)
+                .then(|| path.to_owned())
         };
         Some(match client {
             ClientIdentity::Principal(glob) => match glob.with_domain(own).0 {
@@ -52,7 +68,9 @@ impl TrustDomainAliases {
             ClientIdentity::Namespace(Glob::Prefix(start)) => (Glob::Prefix, start.clone()),
             ClientIdentity::Namespace(Glob::Any) => (Glob::Prefix, String::new()),
             ClientIdentity::Namespace(Glob::Suffix(_)) => return None,
-            ClientIdentity::Account { namespace, name } => (Glob::Exact, format!("{namespace}/sa/{name}")),
+            ClientIdentity::Account { namespace, name } => {
+                (Glob::Exact, format!("{namespace}/sa/{name}"))
+            }
         })
     }
 }

@@ -98,13 +98,24 @@ impl SecurityPolicies {
         selected: &mut SelectedPolicies,
     ) -> Option<()> {
         let none = NamespaceTargets::default();
-        let placement = Placement::new(namespace, workload, self.targets.get(namespace).unwrap_or(&none));
+        let placement = Placement::new(
+            namespace,
+            workload,
+            self.targets.get(namespace).unwrap_or(&none),
+        );
         let scopes = placement.scopes(self, &self.rules);
         let tokens = placement.scopes(self, &self.tokens);
         if matches!(workload, PolicyTarget::Pod(None)) {
-            return if scopes.is_empty() && tokens.is_empty() { Some(()) } else { None };
+            return if scopes.is_empty() && tokens.is_empty() {
+                Some(())
+            } else {
+                None
+            };
         }
-        for (keys, attached) in [(&mut selected.rules, &scopes), (&mut selected.tokens, &tokens)] {
+        for (keys, attached) in [
+            (&mut selected.rules, &scopes),
+            (&mut selected.tokens, &tokens),
+        ] {
             keys.retain(|key| !attached.contains_key(key));
             keys.extend(attached.keys().cloned());
         }
@@ -114,7 +125,11 @@ impl SecurityPolicies {
 }
 
 impl<'a> Placement<'a> {
-    fn new(namespace: &'a Namespace, workload: PolicyTarget<'a>, targets: &'a NamespaceTargets) -> Self {
+    fn new(
+        namespace: &'a Namespace,
+        workload: PolicyTarget<'a>,
+        targets: &'a NamespaceTargets,
+    ) -> Self {
         let services = targets.services.iter().filter(|(name, service)| {
             let labels = match workload {
                 PolicyTarget::Pod(None) => return true,
@@ -122,9 +137,17 @@ impl<'a> Placement<'a> {
                 PolicyTarget::Pod(Some(labels)) => labels,
                 PolicyTarget::Gateway(gateway) => gateway.labels(),
             };
-            service.selectors.iter().any(|selector| matches_labels(selector, labels))
+            service
+                .selectors
+                .iter()
+                .any(|selector| matches_labels(selector, labels))
         });
-        Self { namespace, workload, targets, services: services.collect() }
+        Self {
+            namespace,
+            workload,
+            targets,
+            services: services.collect(),
+        }
     }
 
     fn scopes<T: Selective>(
@@ -132,9 +155,14 @@ impl<'a> Placement<'a> {
         all: &SecurityPolicies,
         table: &ByNamespace<T>,
     ) -> BTreeMap<PolicyKey, Scope> {
-        let scopes = all.candidates(table, self.namespace).filter_map(|(namespace, name, policy)| {
-            Some(((namespace.into(), name.into()), self.scope(namespace, policy.selection())?))
-        });
+        let scopes =
+            all.candidates(table, self.namespace)
+                .filter_map(|(namespace, name, policy)| {
+                    Some((
+                        (namespace.into(), name.into()),
+                        self.scope(namespace, policy.selection())?,
+                    ))
+                });
         scopes.collect()
     }
 
@@ -143,16 +171,26 @@ impl<'a> Placement<'a> {
         if selection.labels().is_some() {
             return None;
         }
-        let names = if namespace == self.namespace.as_str() { selection.services() } else { &[] };
+        let names = if namespace == self.namespace.as_str() {
+            selection.services()
+        } else {
+            &[]
+        };
         let named = self.services.iter().filter(|(name, service)| {
             names.contains(name)
-                || service.waypoint.as_ref().is_some_and(|name| selection.names_waypoint(name))
+                || service
+                    .waypoint
+                    .as_ref()
+                    .is_some_and(|name| selection.names_waypoint(name))
         });
         let named: Vec<&PortMap> = named.map(|(_, service)| &service.ports).collect();
         let ports: PortMap = named.iter().copied().flatten().copied().collect();
         let is_whole = selection.includes(self.workload) == Some(true);
         let is_second_stage = self.waypoint().is_some()
-            || matches!((selection, self.workload), (Selection::Attached { .. }, PolicyTarget::Pod(_)));
+            || matches!(
+                (selection, self.workload),
+                (Selection::Attached { .. }, PolicyTarget::Pod(_))
+            );
         if named.is_empty() && !(is_whole && is_second_stage) {
             return None;
         }
@@ -166,19 +204,33 @@ impl<'a> Placement<'a> {
     }
 
     fn attachment(&self, scopes: BTreeMap<PolicyKey, Scope>) -> Attachment {
-        let mut attachment = Attachment { scopes, ..Attachment::default() };
+        let mut attachment = Attachment {
+            scopes,
+            ..Attachment::default()
+        };
         if let PolicyTarget::Routes(routed) = self.workload {
             attachment.routed = Some(routed.port);
             return attachment;
         }
-        let Some((name, path)) = self.waypoint() else { return attachment };
-        let services = self.services.iter().filter(|(_, service)| service.waypoint.as_ref() == Some(name));
-        let ports = services.flat_map(|(_, service)| &service.ports).map(|(_, target)| *target);
+        let Some((name, path)) = self.waypoint() else {
+            return attachment;
+        };
+        let services = self
+            .services
+            .iter()
+            .filter(|(_, service)| service.waypoint.as_ref() == Some(name));
+        let ports = services
+            .flat_map(|(_, service)| &service.ports)
+            .map(|(_, target)| *target);
         let ports: BTreeSet<_> = ports.take(MAX_PORTS).collect();
         if !ports.is_empty() {
             attachment.waypoint = Some((path.clone(), ports));
         }
-        if self.services.iter().all(|(_, service)| !service.includes_ingress) {
+        if self
+            .services
+            .iter()
+            .all(|(_, service)| !service.includes_ingress)
+        {
             attachment.gateways = Arc::clone(&self.targets.gateways);
         }
         attachment
@@ -186,7 +238,11 @@ impl<'a> Placement<'a> {
 
     /// The entry of [`NamespaceTargets::waypoints`] that the pod names.
     fn waypoint(&self) -> Option<(&'a String, &'a String)> {
-        let PolicyTarget::Pod(Some(labels)) = self.workload else { return None };
-        self.targets.waypoints.get_key_value(labels.get(USE_WAYPOINT)?)
+        let PolicyTarget::Pod(Some(labels)) = self.workload else {
+            return None;
+        };
+        self.targets
+            .waypoints
+            .get_key_value(labels.get(USE_WAYPOINT)?)
     }
 }

@@ -47,9 +47,12 @@ impl<P: PolicyStage> ConnectionChecks<P> {
     /// Whether a connection that Envoy has allowed earlier must end. It outlasts the removal of its pod from the export.
     pub fn denies_open_connection(&self, call: Call<'_>) -> bool {
         let service = self.requested_export(call.connection.server_name.unwrap_or_default());
-        let scope = service.and_then(|service| self.exports.get(service)).unwrap_or(&ExportScope::All);
-        let is_trusted =
-            call.client.is_none_or(|client| self.trust.bundles.contains_key(client.trust_domain()));
+        let scope = service
+            .and_then(|service| self.exports.get(service))
+            .unwrap_or(&ExportScope::All);
+        let is_trusted = call
+            .client
+            .is_none_or(|client| self.trust.bundles.contains_key(client.trust_domain()));
         !is_trusted || self.decide_in(Some(scope), call).verdict == Verdict::Denied
     }
 
@@ -70,7 +73,10 @@ impl<P: PolicyStage> ConnectionChecks<P> {
             requires_mtls,
         }) {
             Ok(()) => self.policies.evaluate(&self.trust.trust_domain, call),
-            Err(denial) => Decision { verdict: Verdict::Denied, reason: denial.to_string() },
+            Err(denial) => Decision {
+                verdict: Verdict::Denied,
+                reason: denial.to_string(),
+            },
         }
     }
 }

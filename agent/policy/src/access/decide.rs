@@ -73,21 +73,30 @@ impl EffectivePolicies {
     /// Evaluates the stages as a proxy does. `own` is the local trust domain.
     pub fn decide(&self, own: &TrustDomain, call: Call<'_>) -> Decision {
         let normalized = match (call.sent, self.settings.paths) {
-            (Sent::Request(request), Some(level)) => {
-                Some(Request { path: level.apply(&request.path), ..request.clone() })
-            }
+            (Sent::Request(request), Some(level)) => Some(Request {
+                path: level.apply(&request.path),
+                ..request.clone()
+            }),
             _ => None,
         };
-        let call = Call { sent: normalized.as_ref().map_or(call.sent, Sent::Request), ..call };
+        let call = Call {
+            sent: normalized.as_ref().map_or(call.sent, Sent::Request),
+            ..call
+        };
         let stages = match call.sent {
-            Sent::Request(request) if self.denies_ambiguous_paths && is_ambiguous(&request.path) => {
+            Sent::Request(request)
+                if self.denies_ambiguous_paths && is_ambiguous(&request.path) =>
+            {
                 return decision(
                     Verdict::Denied,
                     "the path has a dot segment or a zero byte, and rules depend on paths",
                 );
             }
             Sent::Request(request) if self.denies_tunnels && request.method == "CONNECT" => {
-                return decision(Verdict::Denied, "policies could not read the requests in a tunnel");
+                return decision(
+                    Verdict::Denied,
+                    "policies could not read the requests in a tunnel",
+                );
             }
             Sent::Request(_) | Sent::Any => &self.http,
             Sent::Tcp => &self.tcp,
@@ -97,7 +106,10 @@ impl EffectivePolicies {
 }
 
 fn decision(verdict: Verdict, reason: &str) -> Decision {
-    Decision { verdict, reason: reason.to_owned() }
+    Decision {
+        verdict,
+        reason: reason.to_owned(),
+    }
 }
 
 impl Authorization {
@@ -107,9 +119,13 @@ impl Authorization {
             .into_iter()
             .chain(&self.allow)
             .flat_map(|set| set.enforced.iter().flatten());
-        let mut conditions = rules.flat_map(|named| named.rule.from.iter().flatten().chain(&named.rule.when));
+        let mut conditions =
+            rules.flat_map(|named| named.rule.from.iter().flatten().chain(&named.rule.when));
         conditions.any(|condition| {
-            matches!(condition.attribute, Attribute::Address(_) | Attribute::ForwardedAddress(_))
+            matches!(
+                condition.attribute,
+                Attribute::Address(_) | Attribute::ForwardedAddress(_)
+            )
         })
     }
 
@@ -126,22 +142,51 @@ impl Authorization {
         is_sidecar: bool,
         semantics: Semantics,
     ) -> Decision {
-        let Self { custom, deny, allow, .. } = self;
+        let Self {
+            custom,
+            deny,
+            allow,
+            ..
+        } = self;
         // The first rule that certainly matches, or else the first that can.
         let best_match = |rules: &RuleSet, grants| {
-            let evaluator = Evaluator { own, grants, is_sidecar, semantics, call };
-            let results = rules.enforced.iter().flatten().map(|named| (evaluator.rule(&named.rule), named));
+            let evaluator = Evaluator {
+                own,
+                grants,
+                is_sidecar,
+                semantics,
+                call,
+            };
+            let results = rules
+                .enforced
+                .iter()
+                .flatten()
+                .map(|named| (evaluator.rule(&named.rule), named));
             let possible = results.filter(|(matches, _)| *matches != Some(false));
             let (matches, named) = possible.min_by_key(|(matches, _)| matches.is_none())?;
-            let certain = if grants { Verdict::Allowed } else { Verdict::Denied };
-            Some(decision(matches.map_or(Verdict::Depends, |_| certain), &named.description))
+            let certain = if grants {
+                Verdict::Allowed
+            } else {
+                Verdict::Denied
+            };
+            Some(decision(
+                matches.map_or(Verdict::Depends, |_| certain),
+                &named.description,
+            ))
         };
-        let custom = best_match(custom, false).map(|found| Decision { verdict: Verdict::Depends, ..found });
+        let custom = best_match(custom, false).map(|found| Decision {
+            verdict: Verdict::Depends,
+            ..found
+        });
         let allow = allow.iter().filter(|rules| rules.enforced.is_some());
         let allow = allow.map(|rules| {
-            best_match(rules, true).unwrap_or_else(|| decision(Verdict::Denied, "no policy allows it"))
+            best_match(rules, true)
+                .unwrap_or_else(|| decision(Verdict::Denied, "no policy allows it"))
         });
-        let stages = best_match(deny, false).into_iter().chain(custom).chain(allow);
+        let stages = best_match(deny, false)
+            .into_iter()
+            .chain(custom)
+            .chain(allow);
         stages
             .min_by_key(|stage| stage.verdict)
             .unwrap_or_else(|| decision(Verdict::Allowed, "no policy denies it"))
@@ -152,7 +197,10 @@ impl Attribute {
     /// Whether only HTTP has it.
     pub fn is_about_requests(&self) -> bool {
         self.is_about_tokens()
-            || matches!(self, Self::Host(_) | Self::Method(_) | Self::Path(_) | Self::Header(..))
+            || matches!(
+                self,
+                Self::Host(_) | Self::Method(_) | Self::Path(_) | Self::Header(..)
+            )
     }
 
     /// Whether it comes from a JWT.
@@ -176,13 +224,16 @@ impl AuthorizationPolicy {
 
     /// Whether a rule depends on paths.
     pub fn has_paths(&self) -> bool {
-        self.conditions().any(|condition| matches!(condition.attribute, Attribute::Path(_)))
+        self.conditions()
+            .any(|condition| matches!(condition.attribute, Attribute::Path(_)))
     }
 
     /// Whether its effect depends on HTTP requests.
     pub fn is_about_requests(&self) -> bool {
         matches!(self.action, PolicyAction::Custom(_))
-            || self.conditions().any(|condition| condition.attribute.is_about_requests())
+            || self
+                .conditions()
+                .any(|condition| condition.attribute.is_about_requests())
     }
 
     fn conditions(&self) -> impl Iterator<Item = &Condition> {
@@ -203,21 +254,35 @@ mod tests {
 
     use super::*;
     use crate::{
-        Authorizer, AuthorizerProtocol, ClientIdentity, Glob, HttpSettings, PolicyTarget, SecurityPolicies,
-        Selection,
+        Authorizer, AuthorizerProtocol, ClientIdentity, Glob, HttpSettings, PolicyTarget,
+        SecurityPolicies, Selection,
     };
 
     fn policies(all: Vec<(PolicyAction, Vec<Attribute>)>) -> SecurityPolicies {
         let policy = |(index, (action, conditions)): (usize, (PolicyAction, Vec<Attribute>))| {
-            let when = conditions.into_iter().map(|attribute| Condition { attribute, is_negated: false });
-            let rule = AuthorizationRule { when: when.collect(), ..AuthorizationRule::default() };
+            let when = conditions.into_iter().map(|attribute| Condition {
+                attribute,
+                is_negated: false,
+            });
+            let rule = AuthorizationRule {
+                when: when.collect(),
+                ..AuthorizationRule::default()
+            };
             let selection = Selection::Pods([].into());
-            let policy =
-                AuthorizationPolicy { selection, action, is_dry_run: false, shared: None, rules: vec![rule] };
+            let policy = AuthorizationPolicy {
+                selection,
+                action,
+                is_dry_run: false,
+                shared: None,
+                rules: vec![rule],
+            };
             (format!("p{index}").into(), Arc::new(policy))
         };
         let of_shop = all.into_iter().enumerate().map(policy).collect();
-        let service = ServicePortId { service: "opa/opa".parse().unwrap(), port: NonZeroU16::MIN };
+        let service = ServicePortId {
+            service: "opa/opa".parse().unwrap(),
+            port: NonZeroU16::MIN,
+        };
         let opa = Authorizer::new(service, AuthorizerProtocol::Grpc, Duration::ZERO);
         let authorizers = Arc::new([("opa".to_owned(), opa)].into());
         SecurityPolicies {
@@ -237,18 +302,42 @@ mod tests {
         };
         let with = |semantics, action, attribute| {
             let http = HttpSettings::new(semantics, None);
-            SecurityPolicies { http, ..policies(vec![(action, vec![attribute])]) }
-                .effective(&"shop".parse().unwrap(), PolicyTarget::Pod(None))
+            SecurityPolicies {
+                http,
+                ..policies(vec![(action, vec![attribute])])
+            }
+            .effective(&"shop".parse().unwrap(), PolicyTarget::Pod(None))
         };
         let (allowed, denied) = (Verdict::Allowed, Verdict::Denied);
         for (action, attribute, expected) in [
-            (PolicyAction::Allow, Attribute::Host(glob("shop.example")), [allowed, denied]),
-            (PolicyAction::Allow, Attribute::Host(glob("shop.example:*")), [allowed, allowed]),
-            (PolicyAction::Deny, Attribute::Host(glob("shop.example")), [denied, denied]),
-            (PolicyAction::Allow, Attribute::Path(vec![Text::Exact("/b".to_owned())]), [denied, allowed]),
+            (
+                PolicyAction::Allow,
+                Attribute::Host(glob("shop.example")),
+                [allowed, denied],
+            ),
+            (
+                PolicyAction::Allow,
+                Attribute::Host(glob("shop.example:*")),
+                [allowed, allowed],
+            ),
+            (
+                PolicyAction::Deny,
+                Attribute::Host(glob("shop.example")),
+                [denied, denied],
+            ),
+            (
+                PolicyAction::Allow,
+                Attribute::Path(vec![Text::Exact("/b".to_owned())]),
+                [denied, allowed],
+            ),
         ] {
             let (port, sent) = (NonZeroU16::MIN, Sent::Request(&request));
-            let call = Call { client: None, port, sent, connection: Connection::default() };
+            let call = Call {
+                client: None,
+                port,
+                sent,
+                connection: Connection::default(),
+            };
             let verdicts = [Semantics::Isthmus, Semantics::Istio].map(|semantics| {
                 let policies = with(semantics, action.clone(), attribute.clone());
                 policies.decide(&"east.lab".parse().unwrap(), call).verdict
@@ -257,37 +346,70 @@ mod tests {
         }
         // No token is verified yet, so the condition would be false, and the authorizer would not be asked.
         let ask = PolicyAction::Custom("opa".to_owned());
-        let rules = with(Semantics::Istio, ask, Attribute::TokenSubject(glob("*"))).http.custom.enforced;
+        let rules = with(Semantics::Istio, ask, Attribute::TokenSubject(glob("*")))
+            .http
+            .custom
+            .enforced;
         assert_eq!(rules.unwrap()[0].rule, AuthorizationRule::default());
     }
 
     #[test]
     fn verdict_names_the_rule_or_depends_on_what_is_unknown() {
         let glob = |text: &str| vec![Glob::try_from(text.to_owned()).unwrap()];
-        let web = || Attribute::Identity(vec![ClientIdentity::Namespace(Glob::Exact("web".to_owned()))]);
+        let web = || {
+            Attribute::Identity(vec![ClientIdentity::Namespace(Glob::Exact(
+                "web".to_owned(),
+            ))])
+        };
         let get = || Attribute::Method(glob("GET"));
         let claim = Attribute::Claim(vec!["a".to_owned()], glob("b"));
-        let request = Request { method: "GET".to_owned(), path: "/".to_owned(), ..Request::default() };
-        let post = Request { method: "POST".to_owned(), ..request.clone() };
+        let request = Request {
+            method: "GET".to_owned(),
+            path: "/".to_owned(),
+            ..Request::default()
+        };
+        let post = Request {
+            method: "POST".to_owned(),
+            ..request.clone()
+        };
         let ask = PolicyAction::Custom("opa".to_owned());
         for (rules, sent, expected) in [
             (vec![], Sent::Any, (Verdict::Allowed, "no policy denies it")),
-            (vec![(PolicyAction::Allow, vec![web()])], Sent::Any, (Verdict::Allowed, "p0, rule 1")),
-            (vec![(PolicyAction::Allow, vec![web(), get()])], Sent::Any, (Verdict::Depends, "p0, rule 1")),
+            (
+                vec![(PolicyAction::Allow, vec![web()])],
+                Sent::Any,
+                (Verdict::Allowed, "p0, rule 1"),
+            ),
+            (
+                vec![(PolicyAction::Allow, vec![web(), get()])],
+                Sent::Any,
+                (Verdict::Depends, "p0, rule 1"),
+            ),
             (
                 vec![(PolicyAction::Allow, vec![get()])],
                 Sent::Request(&post),
                 (Verdict::Denied, "no policy allows it"),
             ),
-            (vec![(PolicyAction::Allow, vec![get()])], Sent::Tcp, (Verdict::Denied, "no policy allows it")),
-            (vec![(PolicyAction::Deny, vec![get()])], Sent::Tcp, (Verdict::Denied, "p0, rule 1")),
+            (
+                vec![(PolicyAction::Allow, vec![get()])],
+                Sent::Tcp,
+                (Verdict::Denied, "no policy allows it"),
+            ),
+            (
+                vec![(PolicyAction::Deny, vec![get()])],
+                Sent::Tcp,
+                (Verdict::Denied, "p0, rule 1"),
+            ),
             (
                 vec![(PolicyAction::Deny, vec![get()])],
                 Sent::Request(&request),
                 (Verdict::Denied, "p0, rule 1"),
             ),
             (
-                vec![(PolicyAction::Allow, vec![get()]), (PolicyAction::Allow, vec![web()])],
+                vec![
+                    (PolicyAction::Allow, vec![get()]),
+                    (PolicyAction::Allow, vec![web()]),
+                ],
                 Sent::Any,
                 (Verdict::Allowed, "p1, rule 1"),
             ),
@@ -296,9 +418,21 @@ mod tests {
                 Sent::Request(&request),
                 (Verdict::Depends, "p0, rule 1"),
             ),
-            (vec![(ask, vec![web()])], Sent::Any, (Verdict::Depends, "opa decides")),
-            (vec![(PolicyAction::Custom("unknown".to_owned()), vec![])], Sent::Any, (Verdict::Denied, "")),
-            (vec![(PolicyAction::Audit, vec![])], Sent::Any, (Verdict::Allowed, "no policy denies it")),
+            (
+                vec![(ask, vec![web()])],
+                Sent::Any,
+                (Verdict::Depends, "opa decides"),
+            ),
+            (
+                vec![(PolicyAction::Custom("unknown".to_owned()), vec![])],
+                Sent::Any,
+                (Verdict::Denied, ""),
+            ),
+            (
+                vec![(PolicyAction::Audit, vec![])],
+                Sent::Any,
+                (Verdict::Allowed, "no policy denies it"),
+            ),
         ] {
             let (shop, own) = ("shop".parse().unwrap(), "east.lab".parse().unwrap());
             let client = "spiffe://east.lab/ns/web/sa/web".parse().unwrap();
@@ -309,7 +443,9 @@ mod tests {
                 sent,
             };
             let policies = policies(rules);
-            let decision = policies.effective(&shop, PolicyTarget::Pod(None)).decide(&own, call);
+            let decision = policies
+                .effective(&shop, PolicyTarget::Pod(None))
+                .decide(&own, call);
             assert_eq!(decision.verdict, expected.0, "{policies:?} {sent:?}");
             assert!(decision.reason.ends_with(expected.1), "{decision:?}");
         }

@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::policy_set::{Named, find};
 use super::{
-    AuthorizationPolicy, AuthorizationRule, Authorizer, Condition, HttpSettings, PolicyAction, PolicySet,
-    PolicyTarget, RateLimitPolicy, RequestAuthentication, SecurityPolicies, SelectedPolicies,
+    AuthorizationPolicy, AuthorizationRule, Authorizer, Condition, HttpSettings, PolicyAction,
+    PolicySet, PolicyTarget, RateLimitPolicy, RequestAuthentication, SecurityPolicies,
+    SelectedPolicies,
 };
 use crate::Semantics;
 
@@ -82,7 +83,10 @@ impl NamedRule {
 impl EffectivePolicies {
     /// Denies all clients in each stage, because Envoy can apply some stages of a response that it rejects.
     pub fn deny_all(id: &str, description: &str) -> Self {
-        let stage = |rules| RuleSet { enforced: Some(rules), dry_run: None };
+        let stage = |rules| RuleSet {
+            enforced: Some(rules),
+            dry_run: None,
+        };
         let all = NamedRule {
             id: id.to_owned(),
             description: description.to_owned(),
@@ -93,13 +97,21 @@ impl EffectivePolicies {
             allow: [Vec::new(), Vec::new()].map(stage),
             ..Authorization::default()
         };
-        Self { http: rules.clone(), tcp: rules, ..Self::default() }
+        Self {
+            http: rules.clone(),
+            tcp: rules,
+            ..Self::default()
+        }
     }
 }
 
 impl SecurityPolicies {
     /// The policies of a workload. They deny everything if its labels are unknown and a selector needs them.
-    pub fn effective(&self, namespace: &Namespace, workload: PolicyTarget<'_>) -> EffectivePolicies {
+    pub fn effective(
+        &self,
+        namespace: &Namespace,
+        workload: PolicyTarget<'_>,
+    ) -> EffectivePolicies {
         self.lower(&self.policy_set(namespace, workload))
     }
 
@@ -107,9 +119,10 @@ impl SecurityPolicies {
     pub fn lower(&self, set: &PolicySet) -> EffectivePolicies {
         match set {
             PolicySet::Selected(selected) => self.lower_selected(selected),
-            PolicySet::UnknownLabels => {
-                EffectivePolicies::deny_all("unknown workload", "the labels of the workload are not known")
-            }
+            PolicySet::UnknownLabels => EffectivePolicies::deny_all(
+                "unknown workload",
+                "the labels of the workload are not known",
+            ),
             PolicySet::OverQuota => EffectivePolicies::deny_all(
                 "policies over quota",
                 "the policies of the workload exceed the quota of its namespace",
@@ -118,21 +131,34 @@ impl SecurityPolicies {
     }
 
     fn lower_selected(&self, selected: &SelectedPolicies) -> EffectivePolicies {
-        let (local, shared) = (find(&self.rules, &selected.rules), find(&self.shared, &selected.shared));
+        let (local, shared) = (
+            find(&self.rules, &selected.rules),
+            find(&self.shared, &selected.shared),
+        );
         let authentications = owned(find(&self.tokens, &selected.tokens));
         let rate_limits = owned(find(&self.limits, &selected.limits));
-        let enforced =
-            || local.iter().chain(&shared).map(|(.., policy)| *policy).filter(|policy| policy.can_deny());
+        let enforced = || {
+            local
+                .iter()
+                .chain(&shared)
+                .map(|(.., policy)| *policy)
+                .filter(|policy| policy.can_deny())
+        };
         // Envoy has one external authorizer.
         let authorizer = enforced().find_map(|policy| {
-            let PolicyAction::Custom(name) = &policy.action else { return None };
+            let PolicyAction::Custom(name) = &policy.action else {
+                return None;
+            };
             Some((name.clone(), self.authorizers.get(name)?.clone()))
         });
-        let (provider, semantics) = (authorizer.as_ref().map(|(name, _)| name), self.http.semantics);
+        let (provider, semantics) = (
+            authorizer.as_ref().map(|(name, _)| name),
+            self.http.semantics,
+        );
         let lower = |is_http, provider: Option<&String>| {
-            selected
-                .attachment
-                .lower([&local, &shared], |all| Authorization::new(all, is_http, provider, semantics))
+            selected.attachment.lower([&local, &shared], |all| {
+                Authorization::new(all, is_http, provider, semantics)
+            })
         };
         EffectivePolicies {
             is_ingress: selected.is_ingress,
@@ -202,7 +228,11 @@ impl Authorization {
                         ),
                     })
                 });
-                let set = if policy.is_dry_run { &mut stage.dry_run } else { &mut stage.enforced };
+                let set = if policy.is_dry_run {
+                    &mut stage.dry_run
+                } else {
+                    &mut stage.enforced
+                };
                 set.get_or_insert_default().extend(rules);
             }
         }

@@ -39,12 +39,20 @@ impl AuthorizationRule {
             }
             (!possible.is_empty()).then_some(possible)
         };
-        Some(Self { to: any_of(&self.to)?, from: any_of(&self.from)?, when })
+        Some(Self {
+            to: any_of(&self.to)?,
+            from: any_of(&self.from)?,
+            when,
+        })
     }
 }
 
 fn is_in(ranges: &[IpRange], address: Option<IpAddr>) -> Option<bool> {
-    address.map(|address| ranges.iter().any(|range| range.0.contains(&address.to_canonical())))
+    address.map(|address| {
+        ranges
+            .iter()
+            .any(|range| range.0.contains(&address.to_canonical()))
+    })
 }
 
 impl Evaluator<'_> {
@@ -55,14 +63,24 @@ impl Evaluator<'_> {
         }
     }
 
-    fn condition(&self, Condition { attribute, is_negated }: &Condition) -> Option<bool> {
-        self.attribute(attribute, self.grants != *is_negated).map(|matches| matches != *is_negated)
+    fn condition(
+        &self,
+        Condition {
+            attribute,
+            is_negated,
+        }: &Condition,
+    ) -> Option<bool> {
+        self.attribute(attribute, self.grants != *is_negated)
+            .map(|matches| matches != *is_negated)
     }
 
     /// An east-west gateway hides the address of its client, which can then be in any range.
     fn source(&self, ranges: &[IpRange], grants: bool) -> Option<bool> {
         if self.is_sidecar
-            && self.call.client.is_some_and(|client| client.is_gateway() || client.trust_domain() != self.own)
+            && self
+                .call
+                .client
+                .is_some_and(|client| client.is_gateway() || client.trust_domain() != self.own)
         {
             return Some(!grants);
         }
@@ -76,11 +94,11 @@ impl Evaluator<'_> {
         };
         let globs = |globs: &[Glob], text: &str| Some(globs.iter().any(|glob| glob.matches(text)));
         match attribute {
-            Attribute::Identity(ids) => Some(
-                self.call
-                    .client
-                    .is_some_and(|client| ids.iter().any(|id| id.includes(client, self.own, grants))),
-            ),
+            Attribute::Identity(ids) => {
+                Some(self.call.client.is_some_and(|client| {
+                    ids.iter().any(|id| id.includes(client, self.own, grants))
+                }))
+            }
             Attribute::Port(ports) => Some(ports.contains(&self.call.port)),
             Attribute::Host(hosts) => {
                 let host = request?.authority.to_ascii_lowercase();
@@ -100,11 +118,19 @@ impl Evaluator<'_> {
             Attribute::Method(methods) if grants => globs(methods, &request?.method),
             Attribute::Method(methods) => {
                 let method = request?.method.to_ascii_lowercase();
-                Some(methods.iter().any(|glob| glob.to_lowercase().matches(&method)))
+                Some(
+                    methods
+                        .iter()
+                        .any(|glob| glob.to_lowercase().matches(&method)),
+                )
             }
             Attribute::Path(paths) => {
                 let path = &request?.path;
-                Some(paths.iter().any(|condition| path_condition(condition, grants).matches(path)))
+                Some(
+                    paths
+                        .iter()
+                        .any(|condition| path_condition(condition, grants).matches(path)),
+                )
             }
             Attribute::Header(name, values) => match request?.headers.get(name) {
                 Some(value) => globs(values, value),

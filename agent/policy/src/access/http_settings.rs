@@ -16,7 +16,10 @@ pub struct HttpSettings {
 impl HttpSettings {
     /// Completes `paths` with the default of the semantics.
     pub fn new(semantics: Semantics, paths: Option<PathNormalization>) -> Self {
-        Self { semantics, paths: paths.or_else(|| semantics.is_istio().then_some(PathNormalization::Base)) }
+        Self {
+            semantics,
+            paths: paths.or_else(|| semantics.is_istio().then_some(PathNormalization::Base)),
+        }
     }
 }
 
@@ -40,11 +43,15 @@ impl PathNormalization {
         if self == Self::None {
             return path.to_owned();
         }
-        let without_parameters = path.split('/').map(|segment| match segment.split_once(';') {
-            Some((dots @ ("." | ".."), _)) => dots,
-            _ => segment,
-        });
-        let decoded = self.decode(&without_parameters.collect::<Vec<_>>().join("/")).replace('\\', "/");
+        let without_parameters = path
+            .split('/')
+            .map(|segment| match segment.split_once(';') {
+                Some((dots @ ("." | ".."), _)) => dots,
+                _ => segment,
+            });
+        let decoded = self
+            .decode(&without_parameters.collect::<Vec<_>>().join("/"))
+            .replace('\\', "/");
         let (mut segments, mut is_directory) = (Vec::new(), false);
         for segment in decoded.split('/').skip(1) {
             match segment {
@@ -71,12 +78,17 @@ impl PathNormalization {
         };
         let decode = |escaped: &str| {
             let (hex, rest) = escaped.split_at_checked(2)?;
-            let character = u8::from_str_radix(hex, 16).ok().map(char::from).filter(is_decoded)?;
+            let character = u8::from_str_radix(hex, 16)
+                .ok()
+                .map(char::from)
+                .filter(is_decoded)?;
             Some(format!("{character}{rest}"))
         };
         let mut parts = path.split('%');
         let start = parts.next().unwrap_or_default().to_owned();
-        parts.fold(start, |text, part| text + &decode(part).unwrap_or_else(|| format!("%{part}")))
+        parts.fold(start, |text, part| {
+            text + &decode(part).unwrap_or_else(|| format!("%{part}"))
+        })
     }
 }
 
@@ -92,9 +104,15 @@ mod tests {
             ("/a/%2e./../%62%20%", ["/b%20%", "/b%20%", "/b%20%"]),
             (r"/a\/b//", ["/a//b//", "/a/b/", "/a/b/"]),
             ("/a%2F..%5cb", ["/a%2F..%5cb", "/a%2F..%5cb", "/b"]),
-            ("/%252e;v/a/..;v/b", ["/%252e;v/b", "/%252e;v/b", "/%252e;v/b"]),
+            (
+                "/%252e;v/a/..;v/b",
+                ["/%252e;v/b", "/%252e;v/b", "/%252e;v/b"],
+            ),
         ] {
-            assert_eq!([Base, MergeSlashes, DecodeAndMergeSlashes].map(|level| level.apply(path)), expected);
+            assert_eq!(
+                [Base, MergeSlashes, DecodeAndMergeSlashes].map(|level| level.apply(path)),
+                expected
+            );
         }
     }
 }

@@ -37,7 +37,10 @@ pub fn any_reading(path: &Text) -> String {
     let spellings = |token| match token {
         SEGMENT | ANY | NOT_EMPTY => token.to_owned(),
         "/" => format!("(?:{PARAMETERS}{SEPARATOR})+"),
-        _ => literal_bytes(token).into_iter().map(byte_spellings).collect(),
+        _ => literal_bytes(token)
+            .into_iter()
+            .map(byte_spellings)
+            .collect(),
     };
     tokens(&pattern).map(spellings).collect::<String>() + PARAMETERS
 }
@@ -59,7 +62,9 @@ fn all_readings(pattern: &str) -> String {
 /// Splits a pattern into wildcards and characters, which can be escaped or percent-encoded.
 fn tokens(mut pattern: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
-        let wildcard = [SEGMENT, ANY, NOT_EMPTY].into_iter().find(|wildcard| pattern.starts_with(wildcard));
+        let wildcard = [SEGMENT, ANY, NOT_EMPTY]
+            .into_iter()
+            .find(|wildcard| pattern.starts_with(wildcard));
         let length = match (wildcard, pattern.chars().next()?) {
             (Some(wildcard), _) => wildcard.len(),
             (None, '\\') => 2,
@@ -77,7 +82,10 @@ fn percent_decode(text: &str) -> Option<u8> {
 }
 
 fn literal_bytes(token: &str) -> Vec<u8> {
-    percent_decode(token).map_or_else(|| token.strip_prefix('\\').unwrap_or(token).into(), |byte| vec![byte])
+    percent_decode(token).map_or_else(
+        || token.strip_prefix('\\').unwrap_or(token).into(),
+        |byte| vec![byte],
+    )
 }
 
 fn byte_spellings(byte: u8) -> String {
@@ -94,7 +102,10 @@ mod tests {
 
     #[test]
     fn path_is_denied_in_any_reading_and_allowed_only_in_all() {
-        let (admin, keys) = (Text::Prefix("/admin".to_owned()), Text::Exact("/a.b/my%20ké".to_owned()));
+        let (admin, keys) = (
+            Text::Prefix("/admin".to_owned()),
+            Text::Exact("/a.b/my%20ké".to_owned()),
+        );
         let (user, styles) = (pattern("/users/[^/]+"), pattern(r".*\.css"));
         // Whether it matches in a DENY policy, and in an ALLOW policy.
         for (condition, path, expected) in [
@@ -112,17 +123,33 @@ mod tests {
             (&styles, "/a/b.css", [true, true]),
             (&styles, "/admin;.css", [true, false]),
         ] {
-            let matches = [false, true].map(|grants| path_condition(condition, grants).matches(path));
+            let matches =
+                [false, true].map(|grants| path_condition(condition, grants).matches(path));
             assert_eq!(matches, expected, "{path}");
         }
     }
 
     #[test]
     fn only_dot_segments_and_zero_bytes_are_ambiguous() {
-        for path in ["/a/../b", "/a/.", "/a/%2E%2e%2Fb", "/a/..;/b", r"/a\..\b", "/a%00"] {
+        for path in [
+            "/a/../b",
+            "/a/.",
+            "/a/%2E%2e%2Fb",
+            "/a/..;/b",
+            r"/a\..\b",
+            "/a%00",
+        ] {
             assert!(pattern(AMBIGUOUS_PATH).matches(path), "{path}");
         }
-        for path in ["/", "/a%2Fb", "/a//b", "/.well-known/a", "/a%2Eb", "/a/...", "/a../b"] {
+        for path in [
+            "/",
+            "/a%2Fb",
+            "/a//b",
+            "/.well-known/a",
+            "/a%2Eb",
+            "/a/...",
+            "/a../b",
+        ] {
             assert!(!pattern(AMBIGUOUS_PATH).matches(path), "{path}");
         }
     }

@@ -7,8 +7,8 @@ use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AuthorizationPolicy, Authorizer, HttpSettings, NamespaceTargets, RateLimitPolicy, RequestAuthentication,
-    RoutedPort,
+    AuthorizationPolicy, Authorizer, HttpSettings, NamespaceTargets, RateLimitPolicy,
+    RequestAuthentication, RoutedPort,
 };
 use crate::{RootNamespaces, matches_labels};
 
@@ -68,18 +68,31 @@ impl GatewayTarget {
     /// [selector](gateway_labels).
     pub fn new(name: &str, mut labels: BTreeMap<String, String>) -> Self {
         let selector = name.split(',').filter_map(|label| label.split_once('='));
-        let names =
-            ["gateway.networking.k8s.io/gateway-name", "istio.io/gateway-name"].map(|key| (key, name));
-        labels.extend(selector.chain(names).map(|(key, value)| (key.to_owned(), value.to_owned())));
+        let names = [
+            "gateway.networking.k8s.io/gateway-name",
+            "istio.io/gateway-name",
+        ]
+        .map(|key| (key, name));
+        labels.extend(
+            selector
+                .chain(names)
+                .map(|(key, value)| (key.to_owned(), value.to_owned())),
+        );
         if let Some(app) = labels.get("istio").map(|name| format!("istio-{name}")) {
             labels.entry("app".to_owned()).or_insert(app);
         }
-        Self { name: name.to_owned(), labels }
+        Self {
+            name: name.to_owned(),
+            labels,
+        }
     }
 
     /// A gateway whose pods have exactly these labels.
     pub fn with_labels(labels: BTreeMap<String, String>) -> Self {
-        Self { name: String::new(), labels }
+        Self {
+            name: String::new(),
+            labels,
+        }
     }
 
     /// The labels that selectors see.
@@ -113,8 +126,10 @@ pub struct SecurityPolicies {
 
 /// The labels of an Istio Gateway as text, for example `istio=ingressgateway`.
 pub fn gateway_labels(labels: &BTreeMap<String, String>) -> String {
-    let mut labels: BTreeMap<&str, &str> =
-        labels.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+    let mut labels: BTreeMap<&str, &str> = labels
+        .iter()
+        .map(|(key, value)| (key.as_str(), value.as_str()))
+        .collect();
     // Istio's own gateways have both `istio: ingressgateway` and `app: istio-ingressgateway`.
     if let Some(name) = labels.get("app").and_then(|app| app.strip_prefix("istio-"))
         && labels.get("istio").is_none_or(|other| *other == name)
@@ -122,7 +137,10 @@ pub fn gateway_labels(labels: &BTreeMap<String, String>) -> String {
         labels.insert("istio", name);
         labels.remove("app");
     }
-    let labels: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let labels: Vec<String> = labels
+        .iter()
+        .map(|(key, value)| format!("{key}={value}"))
+        .collect();
     labels.join(",")
 }
 
@@ -131,7 +149,10 @@ pub fn selects_gateways(selector: &BTreeMap<String, String>) -> bool {
     selector.iter().any(|(key, value)| {
         let is_of_istio = key == "istio" || (key == "app" && value.starts_with("istio-"));
         key.ends_with("/gateway-name")
-            || (is_of_istio && ["ingress", "egress", "gateway"].iter().any(|role| value.contains(role)))
+            || (is_of_istio
+                && ["ingress", "egress", "gateway"]
+                    .iter()
+                    .any(|role| value.contains(role)))
     })
 }
 
@@ -156,7 +177,10 @@ impl Selection {
     pub fn names_waypoint(&self, name: &str) -> bool {
         match self {
             Self::Pods(_) => false,
-            Self::Attached { all_waypoints: true, .. } => true,
+            Self::Attached {
+                all_waypoints: true,
+                ..
+            } => true,
             Self::Gateways(gateways) | Self::Attached { gateways, .. } => {
                 gateways.iter().any(|it| it == name)
             }
@@ -174,9 +198,10 @@ impl Selection {
             (Self::Pods(_), PolicyTarget::Gateway(gateway)) => {
                 self.includes(PolicyTarget::Pod(Some(&gateway.labels)))
             }
-            (Self::Gateways(gateways) | Self::Attached { gateways, .. }, PolicyTarget::Gateway(gateway)) => {
-                Some(gateways.contains(&gateway.name))
-            }
+            (
+                Self::Gateways(gateways) | Self::Attached { gateways, .. },
+                PolicyTarget::Gateway(gateway),
+            ) => Some(gateways.contains(&gateway.name)),
             (_, PolicyTarget::Pod(labels)) => Some(
                 labels
                     .and_then(|labels| labels.get(USE_WAYPOINT))
@@ -204,7 +229,8 @@ impl SecurityPolicies {
         &'a self,
         namespace: &'a Namespace,
     ) -> impl Iterator<Item = (&'a str, &'a str, &'a AuthorizationPolicy)> {
-        self.in_scope(&self.shared, namespace).filter(|(own, ..)| *own == namespace.as_str())
+        self.in_scope(&self.shared, namespace)
+            .filter(|(own, ..)| *own == namespace.as_str())
     }
 
     /// The same as [`Self::select`] for the policies of other clusters.
@@ -233,14 +259,19 @@ impl SecurityPolicies {
         policies: &'a ByNamespace<T>,
         namespace: &'a Namespace,
     ) -> impl Iterator<Item = (&'a str, &'a str, &'a T)> {
-        self.in_scope(policies, namespace).filter(move |(own, _, policy)| {
-            *own == namespace.as_str()
-                || !self.http.semantics.is_istio()
-                || matches!(
-                    policy.selection(),
-                    Selection::Pods(_) | Selection::Attached { all_waypoints: true, .. }
-                )
-        })
+        self.in_scope(policies, namespace)
+            .filter(move |(own, _, policy)| {
+                *own == namespace.as_str()
+                    || !self.http.semantics.is_istio()
+                    || matches!(
+                        policy.selection(),
+                        Selection::Pods(_)
+                            | Selection::Attached {
+                                all_waypoints: true,
+                                ..
+                            }
+                    )
+            })
     }
 }
 
@@ -284,30 +315,62 @@ mod tests {
             })
         };
         let labels = |labels: &[(&str, &str)]| -> BTreeMap<String, String> {
-            labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+            labels
+                .iter()
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+                .collect()
         };
         let pods = |of: &[(&str, &str)]| policy(Selection::Pods(labels(of)));
         let edge = policy(Selection::Gateways(vec!["edge".to_owned()]));
-        let shop = [("web", pods(&[("app", "web")])), ("every", pods(&[])), ("edge", edge)];
+        let shop = [
+            ("web", pods(&[("app", "web")])),
+            ("every", pods(&[])),
+            ("edge", edge),
+        ];
         let rules = [
             ("mesh".into(), [("all".into(), pods(&[]))].into()),
-            ("shop".into(), shop.map(|(name, policy)| (name.into(), policy)).into()),
+            (
+                "shop".into(),
+                shop.map(|(name, policy)| (name.into(), policy)).into(),
+            ),
             ("other".into(), [("x".into(), pods(&[]))].into()),
         ];
-        let policies =
-            SecurityPolicies { root: "mesh".parse().unwrap(), rules: rules.into(), ..Default::default() };
+        let policies = SecurityPolicies {
+            root: "mesh".parse().unwrap(),
+            rules: rules.into(),
+            ..Default::default()
+        };
         let of = |namespace: &str, workload| {
             let namespace = namespace.parse().unwrap();
             let found = policies.select(&policies.rules, &namespace, workload)?;
-            Some(found.iter().map(|(_, name, _)| *name).collect::<Vec<_>>().join(" "))
+            Some(
+                found
+                    .iter()
+                    .map(|(_, name, _)| *name)
+                    .collect::<Vec<_>>()
+                    .join(" "),
+            )
         };
         let cart = labels(&[("app", "cart")]);
-        assert_eq!(of("shop", PolicyTarget::Pod(Some(&cart))).as_deref(), Some("all every"));
-        assert_eq!(of("shop", PolicyTarget::Pod(None)), None);
-        assert_eq!(of("other", PolicyTarget::Pod(None)).as_deref(), Some("all x"));
-        assert_eq!(of("mesh", PolicyTarget::Pod(Some(&cart))).as_deref(), Some("all"));
         assert_eq!(
-            of("shop", PolicyTarget::Gateway(&GatewayTarget::new("edge", [].into()))).as_deref(),
+            of("shop", PolicyTarget::Pod(Some(&cart))).as_deref(),
+            Some("all every")
+        );
+        assert_eq!(of("shop", PolicyTarget::Pod(None)), None);
+        assert_eq!(
+            of("other", PolicyTarget::Pod(None)).as_deref(),
+            Some("all x")
+        );
+        assert_eq!(
+            of("mesh", PolicyTarget::Pod(Some(&cart))).as_deref(),
+            Some("all")
+        );
+        assert_eq!(
+            of(
+                "shop",
+                PolicyTarget::Gateway(&GatewayTarget::new("edge", [].into()))
+            )
+            .as_deref(),
             Some("all edge every")
         );
         for (selector, expected) in [

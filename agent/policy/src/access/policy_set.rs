@@ -60,12 +60,16 @@ impl SecurityPolicies {
 }
 
 fn keys<T>(policies: Vec<Named<'_, T>>) -> Vec<PolicyKey> {
-    policies.into_iter().map(|(namespace, name, _)| (namespace.into(), name.into())).collect()
+    policies
+        .into_iter()
+        .map(|(namespace, name, _)| (namespace.into(), name.into()))
+        .collect()
 }
 
 /// The policies of a table with these keys.
 pub(super) fn find<'a, T>(table: &'a ByNamespace<T>, keys: &'a [PolicyKey]) -> Vec<Named<'a, T>> {
-    let find =
-        |(namespace, name): &'a PolicyKey| Some((&**namespace, &**name, &**table.get(namespace)?.get(name)?));
+    let find = |(namespace, name): &'a PolicyKey| {
+        Some((&**namespace, &**name, &**table.get(namespace)?.get(name)?))
+    };
     keys.iter().filter_map(find).collect()
 }

@@ -82,9 +82,10 @@ impl TokenIssuer {
         match &self.keys {
             TokenKeys::Inline(_) => None,
             TokenKeys::Url(url) => Some(url.clone()),
-            TokenKeys::Discovery => {
-                Some(format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/')))
-            }
+            TokenKeys::Discovery => Some(format!(
+                "{}/.well-known/openid-configuration",
+                self.issuer.trim_end_matches('/')
+            )),
         }
     }
 }
@@ -105,7 +106,8 @@ impl SecurityPolicies {
                 if policy.urls().all(|url| keys.contains_key(&url)) {
                     return true;
                 }
-                let Some(last_version) = last.tokens.get(namespace).and_then(|last| last.get(name)) else {
+                let Some(last_version) = last.tokens.get(namespace).and_then(|last| last.get(name))
+                else {
                     return false;
                 };
                 *policy = Arc::clone(last_version);
@@ -144,14 +146,23 @@ mod tests {
             space_delimited_claims: Vec::new(),
             is_required: false,
         };
-        Arc::new(RequestAuthentication { selection: Selection::Pods([].into()), issuers: vec![issuer] })
+        Arc::new(RequestAuthentication {
+            selection: Selection::Pods([].into()),
+            issuers: vec![issuer],
+        })
     }
 
     #[test]
     fn a_changed_policy_waits_for_its_keys() {
         let policies = |urls: &[(&str, &str)], keys: &[&str]| {
-            let policies = urls.iter().map(|(name, url)| (Arc::from(*name), policy(url))).collect();
-            let keys = keys.iter().map(|url| ((*url).to_owned(), Arc::from("keys"))).collect();
+            let policies = urls
+                .iter()
+                .map(|(name, url)| (Arc::from(*name), policy(url)))
+                .collect();
+            let keys = keys
+                .iter()
+                .map(|url| ((*url).to_owned(), Arc::from("keys")))
+                .collect();
             SecurityPolicies {
                 tokens: [("shop".into(), policies)].into(),
                 jwks: Arc::new(keys),
@@ -165,6 +176,9 @@ mod tests {
             next
         };
         assert_eq!(of(&[]), policies(&[("changed", "old")], &["old"]));
-        assert_eq!(of(&["new"]), policies(&[("changed", "new"), ("added", "new")], &["new"]));
+        assert_eq!(
+            of(&["new"]),
+            policies(&[("changed", "new"), ("added", "new")], &["new"])
+        );
     }
 }

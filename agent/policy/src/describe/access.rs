@@ -28,7 +28,13 @@ fn describe(entries: &[Vec<Condition>], all: &str) -> String {
     if entries.is_empty() {
         return all.to_owned();
     }
-    let entry = |entry: &Vec<Condition>| entry.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let entry = |entry: &Vec<Condition>| {
+        entry
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     entries.iter().map(entry).collect::<Vec<_>>().join(" or ")
 }
 
@@ -45,7 +51,8 @@ impl fmt::Display for PolicyAction {
 
 impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let globs = |globs: &[Glob]| list(globs.iter().map(|glob| quoted(&String::from(glob.clone()))));
+        let globs =
+            |globs: &[Glob]| list(globs.iter().map(|glob| quoted(&String::from(glob.clone()))));
         let ranges = |ranges: &[IpRange]| list(ranges.iter().map(|range| String::from(*range)));
         let (name, values) = match &self.attribute {
             Attribute::Identity(clients) => ("client", list(clients)),
@@ -64,15 +71,28 @@ impl fmt::Display for Condition {
             Attribute::TokenSubject(subjects) => ("token of", globs(subjects)),
             Attribute::Claim(names, values) => {
                 let not = if self.is_negated { "not " } else { "" };
-                return write!(f, "claim {} {not}{}", quoted(&names.join(".")), globs(values));
+                return write!(
+                    f,
+                    "claim {} {not}{}",
+                    quoted(&names.join(".")),
+                    globs(values)
+                );
             }
         };
-        write!(f, "{name} {}{values}", if self.is_negated { "not " } else { "" })
+        write!(
+            f,
+            "{name} {}{values}",
+            if self.is_negated { "not " } else { "" }
+        )
     }
 }
 
 fn list<T: fmt::Display>(values: impl IntoIterator<Item = T>) -> String {
-    values.into_iter().map(|value| value.to_string()).collect::<Vec<_>>().join(" or ")
+    values
+        .into_iter()
+        .map(|value| value.to_string())
+        .collect::<Vec<_>>()
+        .join(" or ")
 }
 
 fn path(path: &Text) -> String {

@@ -14,7 +14,9 @@ impl fmt::Display for Destination {
         if let Some(port) = self.port {
             write!(f, ":{port}")?;
         }
-        self.subset.as_ref().map_or(Ok(()), |subset| write!(f, " subset {subset}"))
+        self.subset
+            .as_ref()
+            .map_or(Ok(()), |subset| write!(f, " subset {subset}"))
     }
 }
 
@@ -43,21 +45,52 @@ impl Forward {
 
 impl fmt::Display for Forward {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { to, request, response, path, host, timeout, retries, fault, mirrors, cors, .. } = self;
+        let Self {
+            to,
+            request,
+            response,
+            path,
+            host,
+            timeout,
+            retries,
+            fault,
+            mirrors,
+            cors,
+            ..
+        } = self;
         if !to.is_empty() && to.iter().all(|to| to.weight == 0) {
             let status = self.missing_status();
-            return write!(f, "respond with status {status}, because no destination has a weight");
+            return write!(
+                f,
+                "respond with status {status}, because no destination has a weight"
+            );
         }
         let mut parts = vec![destinations(to)];
         parts.extend(path.as_ref().map(rewrite));
-        let hosts = host.iter().chain(to.iter().filter_map(|to| to.host.as_ref()));
+        let hosts = host
+            .iter()
+            .chain(to.iter().filter_map(|to| to.host.as_ref()));
         parts.extend(hosts.map(|host| format!("host becomes {}", quoted(host))));
-        parts.extend(headers("request", std::iter::once(request).chain(to.iter().map(|to| &to.request))));
-        parts.extend(headers("response", std::iter::once(response).chain(to.iter().map(|to| &to.response))));
+        parts.extend(headers(
+            "request",
+            std::iter::once(request).chain(to.iter().map(|to| &to.request)),
+        ));
+        parts.extend(headers(
+            "response",
+            std::iter::once(response).chain(to.iter().map(|to| &to.response)),
+        ));
         parts.extend(timeout.map(|timeout| format!("timeout {timeout:?}")));
-        parts.extend(retries.as_ref().map(|retries| format!("up to {} retries", retries.attempts)));
+        parts.extend(
+            retries
+                .as_ref()
+                .map(|retries| format!("up to {} retries", retries.attempts)),
+        );
         parts.extend(faults(fault));
-        parts.extend(mirrors.iter().map(|mirror| format!("mirror {} to {}", mirror.share, mirror.to)));
+        parts.extend(
+            mirrors
+                .iter()
+                .map(|mirror| format!("mirror {} to {}", mirror.share, mirror.to)),
+        );
         parts.extend(cors.as_ref().map(|_| "CORS".to_owned()));
         f.write_str(&parts.join("; "))
     }
@@ -66,7 +99,10 @@ impl fmt::Display for Forward {
 /// For example `75 % reviews.shop subset v1, 25 % subset v2`.
 fn destinations<'a>(to: &'a [WeightedDestination]) -> String {
     let name = |to: Option<&Destination>| {
-        to.map_or_else(|| "a destination that is not allowed".to_owned(), ToString::to_string)
+        to.map_or_else(
+            || "a destination that is not allowed".to_owned(),
+            ToString::to_string,
+        )
     };
     let used: Vec<_> = to.iter().filter(|to| to.weight > 0).collect();
     match used.as_slice() {
@@ -75,22 +111,29 @@ fn destinations<'a>(to: &'a [WeightedDestination]) -> String {
         _ => {}
     }
     let total: u64 = used.iter().map(|to| u64::from(to.weight)).sum();
-    let describe = |(number, WeightedDestination { to, weight, .. }): (usize, &&'a WeightedDestination)| {
-        let previous = number.checked_sub(1).and_then(|previous| used.get(previous));
-        let port = |to: &'a Option<Destination>| to.as_ref().map(|to| (&to.service, to.port));
-        let same_service = previous.is_some_and(|previous| port(&previous.to) == port(to));
-        let name = match to.as_ref().and_then(|to| to.subset.as_ref()) {
-            Some(subset) if same_service => format!("subset {subset}"),
-            _ => name(to.as_ref()),
+    let describe =
+        |(number, WeightedDestination { to, weight, .. }): (usize, &&'a WeightedDestination)| {
+            let previous = number
+                .checked_sub(1)
+                .and_then(|previous| used.get(previous));
+            let port = |to: &'a Option<Destination>| to.as_ref().map(|to| (&to.service, to.port));
+            let same_service = previous.is_some_and(|previous| port(&previous.to) == port(to));
+            let name = match to.as_ref().and_then(|to| to.subset.as_ref()) {
+                Some(subset) if same_service => format!("subset {subset}"),
+                _ => name(to.as_ref()),
+            };
+            // One decimal place.
+            let thousandths = (u64::from(*weight) * 1_000 + total / 2) / total;
+            match (thousandths / 10, thousandths % 10) {
+                (whole, 0) => format!("{whole} % {name}"),
+                (whole, tenths) => format!("{whole}.{tenths} % {name}"),
+            }
         };
-        // One decimal place.
-        let thousandths = (u64::from(*weight) * 1_000 + total / 2) / total;
-        match (thousandths / 10, thousandths % 10) {
-            (whole, 0) => format!("{whole} % {name}"),
-            (whole, tenths) => format!("{whole}.{tenths} % {name}"),
-        }
-    };
-    used.iter().enumerate().map(describe).collect::<Vec<_>>().join(", ")
+    used.iter()
+        .enumerate()
+        .map(describe)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 fn headers<'a>(of: &str, changes: impl Iterator<Item = &'a HeaderChanges>) -> Option<String> {
@@ -105,9 +148,15 @@ fn headers<'a>(of: &str, changes: impl Iterator<Item = &'a HeaderChanges>) -> Op
 }
 
 fn faults(Fault { delay, abort }: &Fault) -> impl Iterator<Item = String> {
-    let delay = delay.as_ref().map(|delay| format!("delay {} by {:?}", delay.share, delay.time));
+    let delay = delay
+        .as_ref()
+        .map(|delay| format!("delay {} by {:?}", delay.share, delay.time));
     let abort = abort.as_ref().map(|abort| {
-        let of = if abort.is_grpc { "gRPC status" } else { "status" };
+        let of = if abort.is_grpc {
+            "gRPC status"
+        } else {
+            "status"
+        };
         format!("abort {} with {of} {}", abort.share, abort.status)
     });
     delay.into_iter().chain(abort)
@@ -119,23 +168,44 @@ fn rewrite(path: &PathRewrite) -> String {
         PathRewrite::Prefix(new) | PathRewrite::LiteralPrefix(new) => {
             format!("matched path prefix becomes {}", quoted(new))
         }
-        PathRewrite::Regex { pattern, replacement } => {
-            format!("{} in the path becomes {}", quoted(pattern.as_str()), quoted(replacement))
+        PathRewrite::Regex {
+            pattern,
+            replacement,
+        } => {
+            format!(
+                "{} in the path becomes {}",
+                quoted(pattern.as_str()),
+                quoted(replacement)
+            )
         }
     }
 }
 
 impl fmt::Display for Redirect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { scheme, host, port, path, status, .. } = self;
+        let Self {
+            scheme,
+            host,
+            port,
+            path,
+            status,
+            ..
+        } = self;
         write!(f, "redirect with status {status}")?;
         let port = match port {
             RedirectPort::Number(port) => Some(format!("port becomes {port}")),
             RedirectPort::Keep | RedirectPort::OfScheme | RedirectPort::OfListener => None,
         };
-        let scheme = scheme.as_ref().map(|scheme| format!("scheme becomes {}", quoted(scheme)));
-        let host = host.as_ref().map(|host| format!("host becomes {}", quoted(host)));
+        let scheme = scheme
+            .as_ref()
+            .map(|scheme| format!("scheme becomes {}", quoted(scheme)));
+        let host = host
+            .as_ref()
+            .map(|host| format!("host becomes {}", quoted(host)));
         let changes = [scheme, host, port, path.as_ref().map(rewrite)];
-        changes.iter().flatten().try_for_each(|change| write!(f, "; {change}"))
+        changes
+            .iter()
+            .flatten()
+            .try_for_each(|change| write!(f, "; {change}"))
     }
 }

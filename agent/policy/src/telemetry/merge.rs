@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Collector, LogFormat, Metric, Mode, PROMETHEUS, Providers, SpanTag, TagOverrides, Telemetry};
+use super::{
+    Collector, LogFormat, Metric, Mode, PROMETHEUS, Providers, SpanTag, TagOverrides, Telemetry,
+};
 use crate::Share;
 
 /// Istio's default: 1%.
@@ -73,16 +75,23 @@ fn metrics(
         if !rule.providers.is_empty() {
             is_selected = has_prometheus(&rule.providers);
         }
-        for change in rule.overrides.iter().filter(|change| is_selected && applies(change.mode)) {
-            let matching =
-                all.iter_mut().filter(|(metric, ..)| change.metric.is_none_or(|one| one == *metric));
+        for change in rule
+            .overrides
+            .iter()
+            .filter(|change| is_selected && applies(change.mode))
+        {
+            let matching = all
+                .iter_mut()
+                .filter(|(metric, ..)| change.metric.is_none_or(|one| one == *metric));
             for (_, disabled, tags) in matching {
                 *disabled = change.disabled.unwrap_or(*disabled);
                 tags.extend(change.tags.clone());
             }
         }
     }
-    let enabled = all.into_iter().filter(|(_, disabled, _)| is_selected && !disabled);
+    let enabled = all
+        .into_iter()
+        .filter(|(_, disabled, _)| is_selected && !disabled);
     enabled.map(|(metric, _, tags)| (metric, tags)).collect()
 }
 
@@ -92,14 +101,25 @@ fn logs(
     applies: impl Fn(Option<Mode>) -> bool,
 ) -> Vec<AccessLog> {
     // Whether each provider is disabled, and its filter.
-    let mut selected: BTreeMap<&String, (bool, Option<&String>)> =
-        providers.defaults.access_logging.iter().map(|name| (name, (false, None))).collect();
+    let mut selected: BTreeMap<&String, (bool, Option<&String>)> = providers
+        .defaults
+        .access_logging
+        .iter()
+        .map(|name| (name, (false, None)))
+        .collect();
     for level in levels {
-        let rules = level.access_logging.iter().filter(|rule| applies(rule.mode));
+        let rules = level
+            .access_logging
+            .iter()
+            .filter(|rule| applies(rule.mode));
         let named: BTreeSet<&String> = rules.clone().flat_map(|rule| &rule.providers).collect();
         selected.retain(|name, _| named.is_empty() || named.contains(name));
         for rule in rules {
-            selected.extend(rule.providers.iter().map(|name| (name, (rule.disabled, rule.filter.as_ref()))));
+            selected.extend(
+                rule.providers
+                    .iter()
+                    .map(|name| (name, (rule.disabled, rule.filter.as_ref()))),
+            );
             if rule.providers.is_empty() {
                 for (disabled, filter) in selected.values_mut() {
                     (*disabled, *filter) = (rule.disabled, rule.filter.as_ref().or(*filter));
@@ -111,7 +131,11 @@ fn logs(
     enabled
         .filter_map(|(name, (_, filter))| {
             let (collector, format) = providers.for_logs(name)?;
-            Some(AccessLog { collector: collector.cloned(), format: format.clone(), filter: filter.cloned() })
+            Some(AccessLog {
+                collector: collector.cloned(),
+                format: format.clone(),
+                filter: filter.cloned(),
+            })
         })
         .collect()
 }
@@ -121,13 +145,24 @@ fn tracing(
     providers: &Providers,
     applies: impl Fn(Option<Mode>) -> bool,
 ) -> Option<Tracing> {
-    let rules = || levels.iter().flat_map(|level| &level.tracing).filter(|rule| applies(rule.mode)).rev();
-    let provider =
-        rules().find_map(|rule| rule.provider.as_ref()).or_else(|| providers.defaults.tracing.first())?;
+    let rules = || {
+        levels
+            .iter()
+            .flat_map(|level| &level.tracing)
+            .filter(|rule| applies(rule.mode))
+            .rev()
+    };
+    let provider = rules()
+        .find_map(|rule| rule.provider.as_ref())
+        .or_else(|| providers.defaults.tracing.first())?;
     let tracing = Tracing {
         collector: providers.for_traces(provider)?,
-        sampling: rules().find_map(|rule| rule.sampling).unwrap_or(DEFAULT_SAMPLING),
-        tags: rules().find_map(|rule| rule.tags.clone()).unwrap_or_default(),
+        sampling: rules()
+            .find_map(|rule| rule.sampling)
+            .unwrap_or(DEFAULT_SAMPLING),
+        tags: rules()
+            .find_map(|rule| rule.tags.clone())
+            .unwrap_or_default(),
     };
     (rules().find_map(|rule| rule.disabled) != Some(true)).then_some(tracing)
 }

@@ -71,16 +71,28 @@ pub enum LogFormat {
 
 impl Default for DefaultProviders {
     fn default() -> Self {
-        Self { metrics: vec![PROMETHEUS.to_owned()], access_logging: Vec::new(), tracing: Vec::new() }
+        Self {
+            metrics: vec![PROMETHEUS.to_owned()],
+            access_logging: Vec::new(),
+            tracing: Vec::new(),
+        }
     }
 }
 
 impl Default for Providers {
     /// The built-in ones.
     fn default() -> Self {
-        let stdout = [("envoy", LogFormat::Text(None)), ("envoy-json", LogFormat::Fields(BTreeMap::new()))];
-        let by_name = stdout.map(|(name, format)| (name.to_owned(), Provider::Stdout(format))).into();
-        Self { by_name, defaults: DefaultProviders::default() }
+        let stdout = [
+            ("envoy", LogFormat::Text(None)),
+            ("envoy-json", LogFormat::Fields(BTreeMap::new())),
+        ];
+        let by_name = stdout
+            .map(|(name, format)| (name.to_owned(), Provider::Stdout(format)))
+            .into();
+        Self {
+            by_name,
+            defaults: DefaultProviders::default(),
+        }
     }
 }
 
@@ -99,9 +111,10 @@ impl Providers {
         match self.by_name.get(name)? {
             Provider::Stdout(_) => None,
             Provider::Otlp(collector, _) => Some(collector.clone()),
-            Provider::Zipkin(service) => {
-                Some(Collector { service: service.clone(), protocol: CollectorProtocol::Zipkin })
-            }
+            Provider::Zipkin(service) => Some(Collector {
+                service: service.clone(),
+                protocol: CollectorProtocol::Zipkin,
+            }),
         }
     }
 }

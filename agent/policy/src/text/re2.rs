@@ -3,7 +3,8 @@
 use regex_syntax::ast::parse::Parser;
 use regex_syntax::ast::{
     Ast, ClassSet, ClassSetBinaryOpKind, ClassSetItem, ClassUnicode, ClassUnicodeKind, Flag, Flags,
-    FlagsItemKind, GroupKind, HexLiteralKind, Literal, LiteralKind, RepetitionKind, RepetitionRange,
+    FlagsItemKind, GroupKind, HexLiteralKind, Literal, LiteralKind, RepetitionKind,
+    RepetitionRange,
 };
 
 /// RE2's limit for a count, and for the product of nested counts.
@@ -13,7 +14,9 @@ const CATEGORIES: &str = "Any C Cc Cf Co Cs L Ll Lm Lo Lt Lu M Mc Me Mn N Nd Nl 
 
 /// Returns what RE2 does not support.
 pub(super) fn check(pattern: &str) -> Result<(), String> {
-    let ast = Parser::new().parse(pattern).map_err(|error| error.kind().to_string())?;
+    let ast = Parser::new()
+        .parse(pattern)
+        .map_err(|error| error.kind().to_string())?;
     Ok(expression(&ast, MAX_REPETITIONS)?)
 }
 
@@ -62,7 +65,10 @@ fn expression(ast: &Ast, repetitions: u32) -> Result<(), &'static str> {
 
 fn flags(flags: &Flags) -> Result<(), &'static str> {
     let is_unknown = |kind: &FlagsItemKind| {
-        matches!(kind, FlagsItemKind::Flag(Flag::Unicode | Flag::CRLF | Flag::IgnoreWhitespace))
+        matches!(
+            kind,
+            FlagsItemKind::Flag(Flag::Unicode | Flag::CRLF | Flag::IgnoreWhitespace)
+        )
     };
     if flags.items.iter().any(|item| is_unknown(&item.kind)) {
         Err("the flags are i, m, s and U")
@@ -90,9 +96,9 @@ fn class_set(set: &ClassSet) -> Result<(), &'static str> {
         ClassSet::BinaryOp(operation) if operation.kind == ClassSetBinaryOpKind::Difference => {
             Err("escape -- in a class")
         }
-        ClassSet::BinaryOp(operation) => {
-            [&operation.lhs, &operation.rhs].into_iter().try_for_each(|set| class_set(set))
-        }
+        ClassSet::BinaryOp(operation) => [&operation.lhs, &operation.rhs]
+            .into_iter()
+            .try_for_each(|set| class_set(set)),
     }
 }
 
@@ -123,11 +129,14 @@ fn unicode_class(class: &ClassUnicode) -> Result<(), &'static str> {
 
 /// RE2 knows only the long name of a script, with capital initials. Its code has four letters, like `Grek`.
 fn is_script(name: &str) -> bool {
-    const LONG_NAMES_WITH_FOUR_LETTERS: [&str; 8] =
-        ["Ahom", "Cham", "Kawi", "Lisu", "Miao", "Modi", "Newa", "Thai"];
+    const LONG_NAMES_WITH_FOUR_LETTERS: [&str; 8] = [
+        "Ahom", "Cham", "Kawi", "Lisu", "Miao", "Modi", "Newa", "Thai",
+    ];
     let is_capitalized = |word: &str| {
         let mut letters = word.chars();
-        letters.next().is_some_and(|first| first.is_ascii_uppercase())
+        letters
+            .next()
+            .is_some_and(|first| first.is_ascii_uppercase())
             && letters.all(|letter| letter.is_ascii_lowercase())
     };
     let is_long = name.len() != 4 || LONG_NAMES_WITH_FOUR_LETTERS.contains(&name);

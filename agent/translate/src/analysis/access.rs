@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey};
 use agent_policy::{
-    Attribute, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition, Domain, Glob, PolicyAction,
-    RequestAuthentication, Selection, matches_labels,
+    Attribute, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition, Domain, Glob,
+    PolicyAction, RequestAuthentication, Selection, matches_labels,
 };
 use federation_model::AppProtocol;
 use k8s_openapi::api::core::v1::Service;
@@ -22,7 +22,10 @@ fn covers(wide: &AuthorizationRule, narrow: &AuthorizationRule) -> bool {
     };
     has_entries(&wide.from, &narrow.from)
         && has_entries(&wide.to, &narrow.to)
-        && wide.when.iter().all(|condition| narrow.when.contains(condition))
+        && wide
+            .when
+            .iter()
+            .all(|condition| narrow.when.contains(condition))
 }
 
 impl Checker<'_> {
@@ -32,7 +35,8 @@ impl Checker<'_> {
     }
 
     pub(super) fn authorization_policy(&mut self, policy: &AuthorizationPolicy) {
-        if let (PolicyAction::Custom(name), Some(known)) = (&policy.action, &self.inventory.providers)
+        if let (PolicyAction::Custom(name), Some(known)) =
+            (&policy.action, &self.inventory.providers)
             && !known.contains(name)
             && !policy.is_dry_run
         {
@@ -44,7 +48,9 @@ impl Checker<'_> {
             self.add(Severity::Error, Reason::UnknownProvider, field, message);
         }
         self.authorizer(policy);
-        let Selection::Pods(selector) = &policy.selection else { return };
+        let Selection::Pods(selector) = &policy.selection else {
+            return;
+        };
         self.selection(selector);
         for (index, rule) in policy.rules.iter().enumerate() {
             let field = FieldPath::of(&["spec", "rules"]).index(index);
@@ -57,14 +63,17 @@ impl Checker<'_> {
 
     /// Labels that no pod has.
     pub(super) fn selection(&mut self, selector: &BTreeMap<String, String>) {
-        let Some(pods) = self.inventory.pods.as_ref() else { return };
+        let Some(pods) = self.inventory.pods.as_ref() else {
+            return;
+        };
         let selects_pod = pods.iter().any(|(namespace, labels)| {
             self.reaches(self.key, namespace.as_str()) && matches_labels(selector, labels)
         });
         let is_for_gateway = selector.keys().any(|key| key.ends_with("/gateway-name"))
             || selects_istio_gateway(self.objects, &Selection::Pods(selector.clone()));
         if !selector.is_empty() && !selects_pod && !is_for_gateway {
-            let message = "no pod with a sidecar has these labels; correct them, or remove the resource";
+            let message =
+                "no pod with a sidecar has these labels; correct them, or remove the resource";
             let field = FieldPath::of(&["spec", "selector"]);
             self.warn(Reason::SelectsNothing, field, message);
         }
@@ -72,24 +81,32 @@ impl Checker<'_> {
 
     /// Clients that do not exist.
     fn clients(&mut self, field: &FieldPath, rule: &AuthorizationRule) {
-        let identities = rule.conditions().filter_map(|condition| match &condition.attribute {
-            Attribute::Identity(identities) => Some(identities),
-            _ => None,
-        });
+        let identities = rule
+            .conditions()
+            .filter_map(|condition| match &condition.attribute {
+                Attribute::Identity(identities) => Some(identities),
+                _ => None,
+            });
         for identity in identities.flatten() {
             let account = |namespace: &str, name: &str| {
                 let accounts = self.inventory.accounts.as_ref()?;
-                let is_used =
-                    accounts.iter().any(|known| (known.0.as_str(), known.1.as_str()) == (namespace, name));
-                (!is_used)
-                    .then(|| format!("no pod with a sidecar uses the service account {namespace}/{name}"))
+                let is_used = accounts
+                    .iter()
+                    .any(|known| (known.0.as_str(), known.1.as_str()) == (namespace, name));
+                (!is_used).then(|| {
+                    format!("no pod with a sidecar uses the service account {namespace}/{name}")
+                })
             };
             let problem = match identity {
                 ClientIdentity::Account { namespace, name } => account(namespace, name),
-                ClientIdentity::Principal(Glob::Exact(text) | Glob::Prefix(text)) if text.contains('/') => {
+                ClientIdentity::Principal(Glob::Exact(text) | Glob::Prefix(text))
+                    if text.contains('/') =>
+                {
                     let text = text.strip_prefix("spiffe://").unwrap_or(text);
                     let (domain, path) = text.split_once('/').unwrap_or((text, ""));
-                    let workload = path.strip_prefix("ns/").and_then(|path| path.split_once("/sa/"));
+                    let workload = path
+                        .strip_prefix("ns/")
+                        .and_then(|path| path.split_once("/sa/"));
                     match (domain, workload, self.inventory.trust_domains.as_ref()) {
                         ("cluster.local", Some((namespace, name)), _)
                             if matches!(identity, ClientIdentity::Principal(Glob::Exact(_))) =>
@@ -97,15 +114,18 @@ impl Checker<'_> {
                             account(namespace, name)
                         }
                         ("cluster.local", ..) | (.., None) => None,
-                        (domain, _, Some(known)) => (!known.iter().any(|known| known.as_str() == domain))
-                            .then(|| format!("no cluster has the trust domain {domain}")),
+                        (domain, _, Some(known)) => {
+                            (!known.iter().any(|known| known.as_str() == domain))
+                                .then(|| format!("no cluster has the trust domain {domain}"))
+                        }
                     }
                 }
                 _ => None,
             };
             if let Some(problem) = problem {
-                let message =
-                    format!("{problem}; correct the name: isthmus trust status lists trust domains");
+                let message = format!(
+                    "{problem}; correct the name: isthmus trust status lists trust domains"
+                );
                 self.warn(Reason::UnknownClient, field.clone(), message);
             }
         }
@@ -119,11 +139,15 @@ impl Checker<'_> {
         policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
     ) {
-        let has_identity = rule
-            .conditions()
-            .any(|condition| !condition.is_negated && matches!(condition.attribute, Attribute::Identity(_)));
+        let has_identity = rule.conditions().any(|condition| {
+            !condition.is_negated && matches!(condition.attribute, Attribute::Identity(_))
+        });
         let peers = || PeerPolicies::new(&self.objects.peer_authentications, self.root);
-        let is_strict = || peers().required_by_labels(&self.key.namespace, selector).by_default;
+        let is_strict = || {
+            peers()
+                .required_by_labels(&self.key.namespace, selector)
+                .by_default
+        };
         if policy.action == PolicyAction::Deny && has_identity && !is_strict() {
             let message = "does not deny these clients if they send plaintext, because they have no identity then; require \
                            mTLS with a PeerAuthentication";
@@ -139,9 +163,14 @@ impl Checker<'_> {
         policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
     ) {
-        let names_ports =
-            rule.conditions().any(|condition| matches!(condition.attribute, Attribute::Port(_)));
-        if names_ports || !rule.conditions().any(|condition| condition.attribute.is_about_requests()) {
+        let names_ports = rule
+            .conditions()
+            .any(|condition| matches!(condition.attribute, Attribute::Port(_)));
+        if names_ports
+            || !rule
+                .conditions()
+                .any(|condition| condition.attribute.is_about_requests())
+        {
             return;
         }
         if let Some(port) = self.tcp_port(selector) {
@@ -158,13 +187,20 @@ impl Checker<'_> {
 
     /// Describes a TCP port of the selected pods.
     pub(super) fn tcp_port(&self, selector: &BTreeMap<String, String>) -> Option<String> {
-        let mut services =
-            self.inventory.endpoints.iter().filter(|(id, _)| self.reaches(self.key, id.namespace.as_str()));
+        let mut services = self
+            .inventory
+            .endpoints
+            .iter()
+            .filter(|(id, _)| self.reaches(self.key, id.namespace.as_str()));
         services.find_map(|(id, endpoints)| {
-            let is_selected =
-                endpoints.iter().any(|labels| !labels.is_empty() && matches_labels(selector, labels));
+            let is_selected = endpoints
+                .iter()
+                .any(|labels| !labels.is_empty() && matches_labels(selector, labels));
             let service = self.inventory.catalog.get(Domain::Cluster, id)?;
-            let port = service.tcp.iter().find(|(_, app)| **app == AppProtocol::Tcp)?;
+            let port = service
+                .tcp
+                .iter()
+                .find(|(_, app)| **app == AppProtocol::Tcp)?;
             is_selected.then(|| format!("port {} of Service {id} is TCP", port.0))
         })
     }
@@ -180,15 +216,23 @@ impl Checker<'_> {
         if policy.action != PolicyAction::Allow || policy.is_dry_run {
             return;
         }
-        let denying = self.objects.authorization_policies.iter().find(|(key, other)| {
-            other.action == PolicyAction::Deny
-                && !other.is_dry_run
-                && self.reaches(key, &self.key.namespace)
-                && other.selection.labels().is_some_and(|other| matches_labels(other, selector))
-                && other.rules.iter().any(|other| covers(other, rule))
-        });
+        let denying = self
+            .objects
+            .authorization_policies
+            .iter()
+            .find(|(key, other)| {
+                other.action == PolicyAction::Deny
+                    && !other.is_dry_run
+                    && self.reaches(key, &self.key.namespace)
+                    && other
+                        .selection
+                        .labels()
+                        .is_some_and(|other| matches_labels(other, selector))
+                    && other.rules.iter().any(|other| covers(other, rule))
+            });
         if let Some((key, _)) = denying {
-            let message = format!("has no effect, because AuthorizationPolicy {key} denies all of this");
+            let message =
+                format!("has no effect, because AuthorizationPolicy {key} denies all of this");
             self.warn(Reason::ContradictingRules, field.clone(), message);
         }
     }
@@ -215,17 +259,36 @@ impl Checker<'_> {
 
     /// Where other Services of the namespace have policies, one without them was probably forgotten.
     pub(super) fn open_service(&mut self, service: &Service) {
-        let Some(labels) = service.spec.as_ref().and_then(|spec| spec.selector.as_ref()) else { return };
-        let enforced = self.objects.authorization_policies.iter().filter(|(_, policy)| policy.can_deny());
+        let Some(labels) = service
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.selector.as_ref())
+        else {
+            return;
+        };
+        let enforced = self
+            .objects
+            .authorization_policies
+            .iter()
+            .filter(|(_, policy)| policy.can_deny());
         let is_attached = enforced.clone().any(|(key, policy)| {
             key.namespace == self.key.namespace
-                && policy.selection.services().iter().any(|name| **name == *self.key.name)
+                && policy
+                    .selection
+                    .services()
+                    .iter()
+                    .any(|name| **name == *self.key.name)
         });
-        let mut selectors = enforced.filter_map(|(key, policy)| Some((key, policy.selection.labels()?)));
-        let has_others = selectors.clone().any(|(key, _)| key.namespace == self.key.namespace);
+        let mut selectors =
+            enforced.filter_map(|(key, policy)| Some((key, policy.selection.labels()?)));
+        let has_others = selectors
+            .clone()
+            .any(|(key, _)| key.namespace == self.key.namespace);
         let could_apply = selectors.any(|(key, selector)| {
             self.reaches(key, &self.key.namespace)
-                && selector.iter().all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
+                && selector
+                    .iter()
+                    .all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
         });
         if has_others && !could_apply && !is_attached {
             let message = "its pods allow all clients, because no AuthorizationPolicy applies to them, although the namespace has \
@@ -243,14 +306,27 @@ pub(super) fn check(
 ) {
     super::ambient::check(objects, &mut check);
     for (key, policy) in &objects.authorization_policies {
-        check(&AuthorizationPolicy::RESOURCE, key, &|checker| checker.authorization_policy(policy));
+        check(&AuthorizationPolicy::RESOURCE, key, &|checker| {
+            checker.authorization_policy(policy)
+        });
     }
     for (key, policy) in &objects.request_authentications {
-        check(&RequestAuthentication::RESOURCE, key, &|checker| checker.request_authentication(policy));
+        check(&RequestAuthentication::RESOURCE, key, &|checker| {
+            checker.request_authentication(policy)
+        });
     }
-    let namespaces: BTreeSet<_> = objects.authorization_policies.keys().map(|key| &*key.namespace).collect();
-    for (id, service) in objects.services.iter().filter(|(id, _)| namespaces.contains(id.namespace.as_str()))
+    let namespaces: BTreeSet<_> = objects
+        .authorization_policies
+        .keys()
+        .map(|key| &*key.namespace)
+        .collect();
+    for (id, service) in objects
+        .services
+        .iter()
+        .filter(|(id, _)| namespaces.contains(id.namespace.as_str()))
     {
-        check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| checker.open_service(service));
+        check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| {
+            checker.open_service(service)
+        });
     }
 }

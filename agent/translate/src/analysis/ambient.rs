@@ -14,8 +14,15 @@ use super::Checker;
 
 impl Checker<'_> {
     fn named_services(&self, selection: &Selection) -> Vec<ServiceId> {
-        let key = |name: &String| ObjectKey { name: name.as_str().into(), ..self.key.clone() };
-        selection.services().iter().filter_map(|name| key(name).service_id()).collect()
+        let key = |name: &String| ObjectKey {
+            name: name.as_str().into(),
+            ..self.key.clone()
+        };
+        selection
+            .services()
+            .iter()
+            .filter_map(|name| key(name).service_id())
+            .collect()
     }
 
     fn needs_proxies(&mut self, selection: &Selection) {
@@ -26,31 +33,48 @@ impl Checker<'_> {
         for id in self.named_services(selection) {
             let message = if inventory.catalog.get(Domain::Cluster, &id).is_none() {
                 format!("there is no Service {id}; create it or correct the name")
-            } else if inventory.endpoints.get(&id).into_iter().flatten().any(|labels| labels.is_empty()) {
+            } else if inventory
+                .endpoints
+                .get(&id)
+                .into_iter()
+                .flatten()
+                .any(|labels| labels.is_empty())
+            {
                 format!(
                     "Service {id} has pods without a proxy, which local clients can reach without this policy; add them to the mesh"
                 )
             } else {
                 continue;
             };
-            self.warn(Reason::SelectsNothing, FieldPath::of(&["spec", "targetRefs"]), message);
+            self.warn(
+                Reason::SelectsNothing,
+                FieldPath::of(&["spec", "targetRefs"]),
+                message,
+            );
         }
     }
 
     fn needs_http(&mut self, selection: &Selection, effect: &str) {
         let (inventory, services) = (self.inventory, self.named_services(selection));
-        let is_selected = |namespace: &Namespace, labels: &BTreeMap<String, String>| match selection.labels()
-        {
-            Some(selector) => self.reaches(self.key, namespace.as_str()) && matches_labels(selector, labels),
-            None => services.iter().any(|id| {
-                id.namespace == *namespace
-                    && inventory.endpoints.get(id).into_iter().flatten().any(|own| **own == *labels)
-            }),
-        };
+        let is_selected =
+            |namespace: &Namespace, labels: &BTreeMap<String, String>| match selection.labels() {
+                Some(selector) => {
+                    self.reaches(self.key, namespace.as_str()) && matches_labels(selector, labels)
+                }
+                None => services.iter().any(|id| {
+                    id.namespace == *namespace
+                        && inventory
+                            .endpoints
+                            .get(id)
+                            .into_iter()
+                            .flatten()
+                            .any(|own| **own == *labels)
+                }),
+            };
         let mut pods = inventory.ambient.iter();
-        if let Some((namespace, _)) = pods
-            .find(|(namespace, labels)| !labels.contains_key(USE_WAYPOINT) && is_selected(namespace, labels))
-        {
+        if let Some((namespace, _)) = pods.find(|(namespace, labels)| {
+            !labels.contains_key(USE_WAYPOINT) && is_selected(namespace, labels)
+        }) {
             let message = format!(
                 "selects ambient pods in {namespace}, whose node proxy does not read HTTP: it denies {effect}; give these pods a waypoint or a sidecar"
             );
@@ -64,13 +88,18 @@ pub(super) fn check(
     check: &mut impl FnMut(&'static Resource, &ObjectKey, &dyn Fn(&mut Checker<'_>)),
 ) {
     for (key, policy) in &objects.authorization_policies {
-        check(&AuthorizationPolicy::RESOURCE, key, &|checker| checker.needs_proxies(&policy.selection));
+        check(&AuthorizationPolicy::RESOURCE, key, &|checker| {
+            checker.needs_proxies(&policy.selection)
+        });
     }
     for (key, policy) in &objects.request_authentications {
-        check(&RequestAuthentication::RESOURCE, key, &|checker| checker.needs_proxies(&policy.selection));
+        check(&RequestAuthentication::RESOURCE, key, &|checker| {
+            checker.needs_proxies(&policy.selection)
+        });
     }
-    let mut needs_http =
-        |kind, key, selection, effect| check(kind, key, &|checker| checker.needs_http(selection, effect));
+    let mut needs_http = |kind, key, selection, effect| {
+        check(kind, key, &|checker| checker.needs_http(selection, effect))
+    };
     for (key, policy) in objects
         .authorization_policies
         .iter()
@@ -85,7 +114,12 @@ pub(super) fn check(
     }
     let effect = "connections to all ports that are not declared as TCP";
     for (key, policy) in &objects.request_authentications {
-        needs_http(&RequestAuthentication::RESOURCE, key, &policy.selection, effect);
+        needs_http(
+            &RequestAuthentication::RESOURCE,
+            key,
+            &policy.selection,
+            effect,
+        );
     }
     for (key, policy) in &objects.rate_limit_policies {
         needs_http(&RateLimitPolicy::RESOURCE, key, &policy.selection, effect);

@@ -3,8 +3,8 @@
 use agent_objects::source_state::Reason;
 use agent_objects::{FieldPath, ServerKind};
 use agent_policy::{
-    Attribute, AuthorizationPolicy, AuthorizationRule, GatewayTarget, PolicyAction, PolicyTarget, Selection,
-    gateway_labels, matches_labels,
+    Attribute, AuthorizationPolicy, AuthorizationRule, GatewayTarget, PolicyAction, PolicyTarget,
+    Selection, gateway_labels, matches_labels,
 };
 
 use super::Checker;
@@ -16,15 +16,26 @@ impl Checker<'_> {
         }
         self.second_authorizer(policy);
         let has_no_ports = |rule: &AuthorizationRule| {
-            !rule.conditions().any(|condition| matches!(condition.attribute, Attribute::Port(_)))
+            !rule
+                .conditions()
+                .any(|condition| matches!(condition.attribute, Attribute::Port(_)))
         };
-        let Some(index) = policy.rules.iter().position(has_no_ports) else { return };
-        let of_service = policy.selection.labels().and_then(|selector| self.tcp_port(selector));
+        let Some(index) = policy.rules.iter().position(has_no_ports) else {
+            return;
+        };
+        let of_service = policy
+            .selection
+            .labels()
+            .and_then(|selector| self.tcp_port(selector));
         if let Some(port) = of_service.or_else(|| self.tcp_server(&policy.selection)) {
             let message = format!(
                 "{port}, where it denies connections without asking the authorizer; add the ports of the pods that it is for"
             );
-            self.warn(Reason::AuthorizerNotAsked, FieldPath::of(&["spec", "rules"]).index(index), message);
+            self.warn(
+                Reason::AuthorizerNotAsked,
+                FieldPath::of(&["spec", "rules"]).index(index),
+                message,
+            );
         }
     }
 
@@ -33,18 +44,26 @@ impl Checker<'_> {
             (Some(own), Some(other)) => matches_labels(own, other) || matches_labels(other, own),
             _ => policy.selection == *other,
         };
-        let other = self.objects.authorization_policies.iter().find(|(key, other)| {
-            is_asking(other)
-                && other.action != policy.action
-                && self.reaches(key, &self.key.namespace)
-                && overlaps(&other.selection)
-        });
+        let other = self
+            .objects
+            .authorization_policies
+            .iter()
+            .find(|(key, other)| {
+                is_asking(other)
+                    && other.action != policy.action
+                    && self.reaches(key, &self.key.namespace)
+                    && overlaps(&other.selection)
+            });
         if let Some((key, _)) = other {
             let message = format!(
                 "AuthorizationPolicy {key} names another provider for these workloads, and a proxy denies what needs a second one; use one \
                  provider"
             );
-            self.warn(Reason::AuthorizerNotAsked, FieldPath::of(&["spec", "provider", "name"]), message);
+            self.warn(
+                Reason::AuthorizerNotAsked,
+                FieldPath::of(&["spec", "provider", "name"]),
+                message,
+            );
         }
     }
 
@@ -56,7 +75,9 @@ impl Checker<'_> {
             let server = gateway.servers.iter().find(|server| {
                 !matches!(
                     server.kind,
-                    ServerKind::Http { .. } | ServerKind::Https(_) | ServerKind::Mesh { is_http: true }
+                    ServerKind::Http { .. }
+                        | ServerKind::Https(_)
+                        | ServerKind::Mesh { is_http: true }
                 )
             })?;
             let target = GatewayTarget::new(&gateway_labels(&gateway.selector), [].into());

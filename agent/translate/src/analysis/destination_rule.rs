@@ -23,7 +23,11 @@ impl Checker<'_> {
         for message in rule
             .credentials()
             .chain([&String::new()])
-            .filter_map(|name| self.inventory.secret_errors.get(&(source.clone(), name.clone())))
+            .filter_map(|name| {
+                self.inventory
+                    .secret_errors
+                    .get(&(source.clone(), name.clone()))
+            })
         {
             self.add(
                 Severity::Error,
@@ -40,13 +44,17 @@ impl Checker<'_> {
                            workloadSelector and give those clients a rule of their own, or move it to a root namespace";
             self.warn(Reason::FileNotAllowed, FieldPath::of(&["spec"]), message);
         }
-        let RuleHost::Service(service) = &rule.host else { return };
+        let RuleHost::Service(service) = &rule.host else {
+            return;
+        };
         if self.is_ignored(rule, service)
             || (self.settings.semantics.is_istio() && service.to_string().starts_with('*'))
         {
             return;
         }
-        let Some(found) = self.find(service) else { return };
+        let Some(found) = self.find(service) else {
+            return;
+        };
         if found.is_empty() {
             return self.add_unknown_service(Severity::Warning, host, service);
         }
@@ -56,27 +64,43 @@ impl Checker<'_> {
             .get(Domain::Cluster, &service.id)
             .is_some_and(|entry| entry.spans_clusters);
         let is_local = service.domain != Some(Domain::Clusterset) && !is_extended;
-        let local = if is_local { self.inventory.endpoints.get(&service.id) } else { None };
+        let local = if is_local {
+            self.inventory.endpoints.get(&service.id)
+        } else {
+            None
+        };
         let endpoints: Vec<_> = local.into_iter().flatten().collect();
         for (name, subset) in &rule.subsets {
-            let is_by_topology = subset.labels.keys().any(|label| label.starts_with(TOPOLOGY_LABELS));
+            let is_by_topology = subset
+                .labels
+                .keys()
+                .any(|label| label.starts_with(TOPOLOGY_LABELS));
             // Without any endpoint, the subset is not the cause.
             if !endpoints.is_empty()
                 && !is_by_topology
-                && !endpoints.iter().any(|endpoint| matches_labels(&subset.labels, endpoint))
+                && !endpoints
+                    .iter()
+                    .any(|endpoint| matches_labels(&subset.labels, endpoint))
             {
                 let message = format!(
                     "no ready pod of Service {} with a sidecar has the labels of the subset {name:?}: correct them, or start such pods",
                     service.id
                 );
-                self.warn(Reason::EmptySubset, FieldPath::of(&["spec", "subsets"]), message);
+                self.warn(
+                    Reason::EmptySubset,
+                    FieldPath::of(&["spec", "subsets"]),
+                    message,
+                );
             }
         }
     }
 
     /// Reports why not even the clients of its own namespace follow a rule.
     fn is_ignored(&mut self, rule: &DestinationRule, service: &ServiceRef) -> bool {
-        let (field, own) = (FieldPath::of(&["spec", "host"]), self.key.namespace.parse().ok());
+        let (field, own) = (
+            FieldPath::of(&["spec", "host"]),
+            self.key.namespace.parse().ok(),
+        );
         let (mut owners, is_istio) = (self.owners(service), self.settings.semantics.is_istio());
         let namespaces: BTreeSet<_> = owners.iter().map(|(_, owner)| owner.clone()).collect();
         let is_for_any_owner =
@@ -90,16 +114,24 @@ impl Checker<'_> {
             self.warn(Reason::OtherNamespace, field, message);
             return true;
         }
-        let client = Client { namespace: own.as_ref(), labels: &rule.selector };
-        let applied: Vec<_> =
-            owners.iter().filter_map(|(host, owner)| self.rules.select(host, owner, client)).collect();
-        let is_own =
-            |entry: &&RuleEntry| own.as_ref() == Some(&entry.namespace) && entry.name == self.key.name;
+        let client = Client {
+            namespace: own.as_ref(),
+            labels: &rule.selector,
+        };
+        let applied: Vec<_> = owners
+            .iter()
+            .filter_map(|(host, owner)| self.rules.select(host, owner, client))
+            .collect();
+        let is_own = |entry: &&RuleEntry| {
+            own.as_ref() == Some(&entry.namespace) && entry.name == self.key.name
+        };
         // Istio merges them.
         if is_istio || applied.iter().any(is_own) {
             return false;
         }
-        let Some(other) = applied.first() else { return false };
+        let Some(other) = applied.first() else {
+            return false;
+        };
         let message = format!(
             "is ignored, because DestinationRule {other} has the same host: only the oldest one applies, so merge them"
         );

@@ -10,7 +10,11 @@ impl Checker<'_> {
     pub(super) fn envoy_filter(&mut self, filter: &EnvoyFilter) {
         if !self.settings.allows_envoy_filters(&self.key.namespace) {
             let message = "is ignored outside of a root namespace; add the namespace to the chart value sidecars.envoyFilterNamespaces";
-            self.warn(Reason::NotRootNamespace, FieldPath::of(&["metadata", "namespace"]), message);
+            self.warn(
+                Reason::NotRootNamespace,
+                FieldPath::of(&["metadata", "namespace"]),
+                message,
+            );
         }
         for (index, patch) in filter.patches.iter().enumerate() {
             if patch.operation == Operation::OtherVersion {

@@ -11,13 +11,27 @@ use crate::MeshSettings;
 
 /// The ServiceEntries whose `exportTo` includes namespaces that do not get them. Unlike [`super::check`], it also lists those without
 /// `exportTo`, which earlier releases gave to all namespaces.
-pub fn narrowed_service_entries(objects: &LocalObjects, settings: &MeshSettings) -> Vec<AnalysisFinding> {
-    objects.service_entries.iter().filter_map(|(key, entry)| narrowed(key, entry, settings)).collect()
+pub fn narrowed_service_entries(
+    objects: &LocalObjects,
+    settings: &MeshSettings,
+) -> Vec<AnalysisFinding> {
+    objects
+        .service_entries
+        .iter()
+        .filter_map(|(key, entry)| narrowed(key, entry, settings))
+        .collect()
 }
 
-fn narrowed(key: &ObjectKey, entry: &ServiceEntry, settings: &MeshSettings) -> Option<AnalysisFinding> {
+fn narrowed(
+    key: &ObjectKey,
+    entry: &ServiceEntry,
+    settings: &MeshSettings,
+) -> Option<AnalysisFinding> {
     let names_others = entry.clients == Clients::All
-        || entry.clients.listed().any(|other| *other.as_str() != *key.namespace);
+        || entry
+            .clients
+            .listed()
+            .any(|other| *other.as_str() != *key.namespace);
     let is_narrowed =
         names_others && !settings.semantics.is_istio() && !settings.root.contains(&key.namespace);
     is_narrowed.then(|| AnalysisFinding {
@@ -50,27 +64,31 @@ impl Checker<'_> {
     /// Without addresses, only the port identifies a TCP service.
     fn shared_tcp_port(&mut self, entry: &ServiceEntry) {
         let ports = |entry: &ServiceEntry| -> Vec<_> {
-            let tcp = entry
-                .ports
-                .iter()
-                .filter(|port| port.app == AppProtocol::Tcp && !port.tls && entry.addresses.is_empty());
+            let tcp = entry.ports.iter().filter(|port| {
+                port.app == AppProtocol::Tcp && !port.tls && entry.addresses.is_empty()
+            });
             tcp.map(|port| port.number).collect()
         };
         for port in ports(entry) {
             let others = self.objects.service_entries.iter().filter(|(key, other)| {
-                let is_in_scope =
-                    key.namespace == self.key.namespace || !self.settings.is_local_entry(&key.namespace);
+                let is_in_scope = key.namespace == self.key.namespace
+                    || !self.settings.is_local_entry(&key.namespace);
                 is_in_scope
                     && other.clients.includes(Some(&self.key.namespace))
                     && ports(other).contains(&port)
             });
-            if let Some(host) =
-                others.flat_map(|(_, other)| &other.hosts).find(|host| entry.hosts.first() != Some(host))
+            if let Some(host) = others
+                .flat_map(|(_, other)| &other.hosts)
+                .find(|host| entry.hosts.first() != Some(host))
             {
                 let message = format!(
                     "is missing, so sidecars cannot tell its connections to port {port} from those to {host}: add addresses"
                 );
-                self.warn(Reason::SameHost, FieldPath::of(&["spec", "addresses"]), message);
+                self.warn(
+                    Reason::SameHost,
+                    FieldPath::of(&["spec", "addresses"]),
+                    message,
+                );
             }
         }
     }
@@ -79,10 +97,15 @@ impl Checker<'_> {
     pub(super) fn service_entry(&mut self, entry: &ServiceEntry) {
         self.shared_tcp_port(entry);
         if entry.clients != Clients::All {
-            self.findings.extend(narrowed(self.key, entry, self.settings));
+            self.findings
+                .extend(narrowed(self.key, entry, self.settings));
         }
         for (index, host) in entry.hosts.iter().enumerate() {
-            let of_host = host.id().and_then(|id| self.entries.get(&id)).into_iter().flatten();
+            let of_host = host
+                .id()
+                .and_then(|id| self.entries.get(&id))
+                .into_iter()
+                .flatten();
             let older = of_host.take_while(|(key, ..)| *key != self.key);
             let mut older = older.filter(|(key, ..)| key.namespace == self.key.namespace);
             let has_port = |other: &ServiceEntry| {
@@ -92,11 +115,17 @@ impl Checker<'_> {
                     .find(|port| entry.ports.iter().any(|own| own.number == port.number))?;
                 Some(number.number)
             };
-            if let Some((other, port)) = older.find_map(|(key, _, other)| Some((key, has_port(other)?))) {
+            if let Some((other, port)) =
+                older.find_map(|(key, _, other)| Some((key, has_port(other)?)))
+            {
                 let message = format!(
                     "is ignored for port {port}, because ServiceEntry {other} has the same host and port, and is older: merge them"
                 );
-                self.warn(Reason::SameHost, FieldPath::of(&["spec", "hosts"]).index(index), message);
+                self.warn(
+                    Reason::SameHost,
+                    FieldPath::of(&["spec", "hosts"]).index(index),
+                    message,
+                );
             }
         }
     }

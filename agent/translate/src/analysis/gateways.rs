@@ -11,13 +11,26 @@ use crate::ingress::istio::is_shared;
 impl Checker<'_> {
     /// Reports pods outside of its namespace that served a Gateway in earlier releases. In a cluster, the finding ends with these pods.
     pub(super) fn istio_gateway(&mut self, gateway: &IstioGateway) {
-        let Self { key, settings, inventory, .. } = *self;
+        let Self {
+            key,
+            settings,
+            inventory,
+            ..
+        } = *self;
         if settings.semantics.is_istio() {
             return;
         }
-        let (field, selector) = (FieldPath::of(&["spec", "selector"]), gateway_labels(&gateway.selector));
-        let foreign =
-            || inventory.pods.iter().flatten().filter(|(namespace, _)| *namespace.as_str() != *key.namespace);
+        let (field, selector) = (
+            FieldPath::of(&["spec", "selector"]),
+            gateway_labels(&gateway.selector),
+        );
+        let foreign = || {
+            inventory
+                .pods
+                .iter()
+                .flatten()
+                .filter(|(namespace, _)| *namespace.as_str() != *key.namespace)
+        };
         let label = label_value(&selector);
         let has_system_pods = inventory.pods.is_none()
             || foreign().any(|(namespace, labels)| {
@@ -45,12 +58,19 @@ impl Checker<'_> {
 
     /// What a VirtualService says to gateways.
     pub(super) fn for_gateways(&mut self, service: &VirtualService) {
-        let Some(own) = &service.for_gateways else { return };
+        let Some(own) = &service.for_gateways else {
+            return;
+        };
         for name in &own.names {
             let Some(gateway) = self.objects.istio_gateways.get(name) else {
-                let message =
-                    format!("there is no valid Istio Gateway {name}; create it or correct the name");
-                self.warn(Reason::UnknownGateway, FieldPath::of(&["spec", "gateways"]), message);
+                let message = format!(
+                    "there is no valid Istio Gateway {name}; create it or correct the name"
+                );
+                self.warn(
+                    Reason::UnknownGateway,
+                    FieldPath::of(&["spec", "gateways"]),
+                    message,
+                );
                 continue;
             };
             let is_common = |host: &ServerHost| {
@@ -58,11 +78,19 @@ impl Checker<'_> {
                     && own.hosts.iter().any(|own| host.name.common(own).is_some())
             };
             let IstioGateway { servers, .. } = gateway.as_ref();
-            if !servers.iter().flat_map(|server| &server.hosts).any(is_common) {
+            if !servers
+                .iter()
+                .flat_map(|server| &server.hosts)
+                .any(is_common)
+            {
                 let message = format!(
                     "no server of Gateway {name} has such a host for this namespace; correct one of them"
                 );
-                self.warn(Reason::UnusedHost, FieldPath::of(&["spec", "hosts"]), message);
+                self.warn(
+                    Reason::UnusedHost,
+                    FieldPath::of(&["spec", "hosts"]),
+                    message,
+                );
             }
             if let Some(service) = service.at(name) {
                 self.virtual_service(&service, true);

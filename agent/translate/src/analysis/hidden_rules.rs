@@ -5,7 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_policy::{HttpMatch, HttpRoutes, HttpRule, Order, Path, Text, ValueMatch, matches_labels};
+use agent_policy::{
+    HttpMatch, HttpRoutes, HttpRule, Order, Path, Text, ValueMatch, matches_labels,
+};
 
 /// Each condition is compared with this many others at most.
 const MAX_COMPARED: usize = 100;
@@ -16,7 +18,12 @@ pub(super) fn hidden_rules(routes: &HttpRoutes) -> BTreeMap<usize, usize> {
     let mut conditions: Vec<(usize, &HttpMatch)> = Vec::new();
     for (rule, HttpRule { matches, .. }) in routes.rules.iter().enumerate() {
         let is_for_all = matches.is_empty().then_some(&all_requests);
-        conditions.extend(matches.iter().chain(is_for_all).map(|condition| (rule, condition)));
+        conditions.extend(
+            matches
+                .iter()
+                .chain(is_for_all)
+                .map(|condition| (rule, condition)),
+        );
     }
     if routes.order == Order::MostSpecific {
         conditions.sort_by_key(|(_, condition)| condition.precedence());
@@ -38,12 +45,14 @@ pub(super) fn hidden_rules(routes: &HttpRoutes) -> BTreeMap<usize, usize> {
 /// Whether `a` certainly matches all requests that `b` matches.
 fn includes(a: &HttpMatch, b: &HttpMatch) -> bool {
     let header = |(name, condition): &(String, ValueMatch)| {
-        b.headers.iter().any(|(other, narrower)| other == name && includes_value(condition, narrower))
+        b.headers
+            .iter()
+            .any(|(other, narrower)| other == name && includes_value(condition, narrower))
     };
     let parameter = |(name, condition): &(String, Option<Text>)| {
-        b.query
-            .iter()
-            .any(|(other, narrower)| other == name && includes_text(condition.as_ref(), narrower.as_ref()))
+        b.query.iter().any(|(other, narrower)| {
+            other == name && includes_text(condition.as_ref(), narrower.as_ref())
+        })
     };
     includes_path(a, b)
         && includes_text(a.scheme.as_ref(), b.scheme.as_ref())
@@ -57,7 +66,9 @@ fn includes(a: &HttpMatch, b: &HttpMatch) -> bool {
 }
 
 pub(crate) fn includes_path(a: &HttpMatch, b: &HttpMatch) -> bool {
-    let (Some(wide), Some(narrow)) = (&a.path, &b.path) else { return a.path.is_none() };
+    let (Some(wide), Some(narrow)) = (&a.path, &b.path) else {
+        return a.path.is_none();
+    };
     match (wide, narrow) {
         // Every path begins with a slash.
         (Path::Text(Text::Prefix(prefix)) | Path::Segments(prefix), _)
@@ -68,11 +79,15 @@ pub(crate) fn includes_path(a: &HttpMatch, b: &HttpMatch) -> bool {
         _ if a.ignore_path_case != b.ignore_path_case => false,
         (Path::Text(wide), Path::Text(narrow)) => includes_text(Some(wide), Some(narrow)),
         (Path::Text(Text::Prefix(prefix)), Path::Segments(narrow)) => narrow.starts_with(prefix),
-        (Path::Segments(_), Path::Text(Text::Exact(path)) | Path::Segments(path)) => wide.matches(path),
-        (Path::Segments(segments), Path::Text(Text::Prefix(prefix))) => {
-            prefix.strip_prefix(segments).is_some_and(|rest| rest.starts_with('/'))
+        (Path::Segments(_), Path::Text(Text::Exact(path)) | Path::Segments(path)) => {
+            wide.matches(path)
         }
-        (Path::Text(_), Path::Segments(_)) | (Path::Segments(_), Path::Text(Text::Regex(_))) => false,
+        (Path::Segments(segments), Path::Text(Text::Prefix(prefix))) => prefix
+            .strip_prefix(segments)
+            .is_some_and(|rest| rest.starts_with('/')),
+        (Path::Text(_), Path::Segments(_)) | (Path::Segments(_), Path::Text(Text::Regex(_))) => {
+            false
+        }
     }
 }
 

@@ -51,8 +51,21 @@ pub struct Inventory {
 
 impl Inventory {
     /// What the proxies know.
-    pub fn new(Translation { ir, mesh, secret_errors, left_out, providers, .. }: &Translation) -> Self {
-        let trust_domains = ir.trust().cluster_domains.keys().chain(ir.trust().bundles.keys());
+    pub fn new(
+        Translation {
+            ir,
+            mesh,
+            secret_errors,
+            left_out,
+            providers,
+            ..
+        }: &Translation,
+    ) -> Self {
+        let trust_domains = ir
+            .trust()
+            .cluster_domains
+            .keys()
+            .chain(ir.trust().bundles.keys());
 
         Self {
             aliases: Aliases::new(mesh, &ir.clusterset.imports),
@@ -71,37 +84,67 @@ impl Inventory {
         mesh: Option<&MeshObjects>,
         settings: &MeshSettings,
     ) -> Self {
-        let known = mesh.map_or_else(|| Cow::Owned(MeshObjects::from_files(objects)), Cow::Borrowed);
+        let known = mesh.map_or_else(
+            || Cow::Owned(MeshObjects::from_files(objects)),
+            Cow::Borrowed,
+        );
         let imports = BTreeMap::new();
         let (resources, left_out) = Admission::default().admit(objects, &known, &imports, settings);
         let hosts = RouteHosts::new(&resources, &known, &imports, settings.semantics);
-        let catalog = Arc::new(catalog(&known, &imports, &routing(&resources, &hosts, settings), settings));
+        let catalog = Arc::new(catalog(
+            &known,
+            &imports,
+            &routing(&resources, &hosts, settings),
+            settings,
+        ));
         let inventory = match mesh {
             Some(mesh) => {
-                let filter = EndpointFilter::new(mesh, [], &objects.reference_grants, &settings.root);
+                let filter =
+                    EndpointFilter::new(mesh, [], &objects.reference_grants, &settings.root);
                 Self::with_pods(catalog, &filter.filter_services())
             }
-            None => Self { catalog, ..Self::default() },
+            None => Self {
+                catalog,
+                ..Self::default()
+            },
         };
-        Self { left_out, aliases: Aliases::new(&known, &imports), ..inventory }
+        Self {
+            left_out,
+            aliases: Aliases::new(&known, &imports),
+            ..inventory
+        }
     }
 
     /// For files, which declare no pods.
     #[must_use]
     pub fn without_pods(self) -> Self {
-        Self { pods: None, accounts: None, ..self }
+        Self {
+            pods: None,
+            accounts: None,
+            ..self
+        }
     }
 
     fn with_pods(catalog: Arc<Catalog>, mesh: &MeshObjects) -> Self {
-        let labels =
-            mesh.pods.values().flat_map(|pod| pod.addresses.iter().map(|ip| (*ip, Arc::clone(&pod.labels))));
+        let labels = mesh.pods.values().flat_map(|pod| {
+            pod.addresses
+                .iter()
+                .map(|ip| (*ip, Arc::clone(&pod.labels)))
+        });
         let labels: HashMap<IpAddr, Labels> = labels.collect();
         let endpoints = mesh.services.iter().map(|(id, service)| {
-            let addresses: BTreeSet<IpAddr> =
-                service.ports.iter().flat_map(|port| &port.endpoints).map(|endpoint| endpoint.ip()).collect();
+            let addresses: BTreeSet<IpAddr> = service
+                .ports
+                .iter()
+                .flat_map(|port| &port.endpoints)
+                .map(|endpoint| endpoint.ip())
+                .collect();
             (
                 id.clone(),
-                addresses.iter().map(|address| labels.get(address).cloned().unwrap_or_default()).collect(),
+                addresses
+                    .iter()
+                    .map(|address| labels.get(address).cloned().unwrap_or_default())
+                    .collect(),
             )
         });
         let pods = || mesh.pods.values().chain(mesh.gateway_pods());
@@ -112,7 +155,11 @@ impl Inventory {
             ignored_endpoints: mesh.ignored_endpoints.clone(),
             ambient: mesh.ambient.values().map(selectable).collect(),
             pods: Some(pods().map(selectable).collect()),
-            accounts: Some(pods().map(|pod| (pod.namespace.clone(), pod.service_account.clone())).collect()),
+            accounts: Some(
+                pods()
+                    .map(|pod| (pod.namespace.clone(), pod.service_account.clone()))
+                    .collect(),
+            ),
             ..Self::default()
         }
     }

@@ -20,42 +20,69 @@ impl<'a> Checker<'a> {
         let overlaps = |other: &Parent| {
             routes.parents.iter().any(|own| {
                 own.service.id == other.service.id
-                    && own.service.hosts().any(|host| other.service.hosts().any(|it| it == host))
+                    && own
+                        .service
+                        .hosts()
+                        .any(|host| other.service.hosts().any(|it| it == host))
             })
         };
-        let older = self.objects.virtual_services.iter().map(|(key, other)| (key, &other.routes)).find(
-            |(key, other)| {
+        let older = self
+            .objects
+            .virtual_services
+            .iter()
+            .map(|(key, other)| (key, &other.routes))
+            .find(|(key, other)| {
                 key.namespace == self.key.namespace
                     && (&other.created, *key) < (&routes.created, self.key)
                     && other.clients == routes.clients
                     && !other.rules.is_empty()
                     && other.parents.iter().any(overlaps)
-            },
-        );
+            });
         if let Some((key, _)) = older {
-            let message =
-                format!("sidecars follow only the older VirtualService {key} for the same host: merge them");
+            let message = format!(
+                "sidecars follow only the older VirtualService {key} for the same host: merge them"
+            );
             self.warn(Reason::SameHost, FieldPath::of(&["spec", "hosts"]), message);
         }
     }
 
     /// A service whose requests follow the rules.
-    pub(super) fn parent(&mut self, field: &FieldPath, Parent { service, port }: &Parent, has_http: bool) {
-        let Some(found) = self.find(service) else { return };
+    pub(super) fn parent(
+        &mut self,
+        field: &FieldPath,
+        Parent { service, port }: &Parent,
+        has_http: bool,
+    ) {
+        let Some(found) = self.find(service) else {
+            return;
+        };
         if found.is_empty() {
             return self.parent_without_ports(field, service);
         }
         if let Some(port) = port.filter(|port| !has_port(&found, *port)) {
-            let message = format!("{} has no TCP port {port}; it has {}", name_of(service), ports(&found));
+            let message = format!(
+                "{} has no TCP port {port}; it has {}",
+                name_of(service),
+                ports(&found)
+            );
             return self.warn(Reason::UnknownPort, field.clone(), message);
         }
         let all = found.iter().flat_map(|service| &service.tcp);
-        let mut concerned = all.filter(|(number, _)| port.is_none_or(|port| port == **number)).peekable();
-        if has_http && concerned.peek().is_some() && concerned.all(|(_, app)| *app == AppProtocol::Tcp) {
+        let mut concerned = all
+            .filter(|(number, _)| port.is_none_or(|port| port == **number))
+            .peekable();
+        if has_http
+            && concerned.peek().is_some()
+            && concerned.all(|(_, app)| *app == AppProtocol::Tcp)
+        {
             let message = format!(
                 "the rules have no effect, because {} declares its port as TCP: set {} to http, http2 or grpc",
                 name_of(service),
-                if service.domain == Some(Domain::External) { "protocol" } else { "appProtocol" },
+                if service.domain == Some(Domain::External) {
+                    "protocol"
+                } else {
+                    "appProtocol"
+                },
             );
             self.warn(Reason::NotHttp, field.clone(), message);
         }
@@ -66,7 +93,10 @@ impl<'a> Checker<'a> {
         if *self.kind != VirtualService::RESOURCE {
             return None;
         }
-        self.objects.virtual_services.get(self.key).map(AsRef::as_ref)
+        self.objects
+            .virtual_services
+            .get(self.key)
+            .map(AsRef::as_ref)
     }
 
     /// A host that is not in the catalog: an alias, a wildcard of Services, a host for gateways, or an error.
@@ -86,7 +116,8 @@ impl<'a> Checker<'a> {
         let is_external = |host: &ServiceRef| host.domain == Some(Domain::External);
         let is_for_gateways = is_external(service)
             && own.is_some_and(|own| {
-                own.for_gateways.is_some() && !own.routes.parents.iter().all(|it| is_external(&it.service))
+                own.for_gateways.is_some()
+                    && !own.routes.parents.iter().all(|it| is_external(&it.service))
             });
         if !is_for_gateways && service.service_wildcard().is_none() {
             self.add_unknown_service(Severity::Warning, field.clone(), service);
@@ -96,7 +127,8 @@ impl<'a> Checker<'a> {
     /// The TCP and TLS routes of a Service replace its endpoints, so they cannot lead to the host of a ServiceEntry.
     pub(super) fn streams(&mut self, service: &VirtualService) {
         let is_service = |parent: &Parent| {
-            self.entries(&parent.service).any(|(domain, _)| domain != Domain::External)
+            self.entries(&parent.service)
+                .any(|(domain, _)| domain != Domain::External)
                 || parent.service.service_wildcard().is_some()
         };
         if !service.routes.parents.iter().any(is_service) {
@@ -104,30 +136,55 @@ impl<'a> Checker<'a> {
         }
         let tcp = service.tcp.iter().map(|rule| ("tcp", &rule.to));
         for (field, to) in tcp.chain(service.tls.iter().map(|rule| ("tls", &rule.to))) {
-            for (to, _) in to.iter().filter(|(to, _)| to.service.domain == Some(Domain::External)) {
+            for (to, _) in to
+                .iter()
+                .filter(|(to, _)| to.service.domain == Some(Domain::External))
+            {
                 let message = format!(
                     "sidecars send no connections for a Service to the host {}: use a Service",
                     to.service
                 );
-                self.warn(Reason::UnsupportedBackend, FieldPath::of(&["spec", field]), message);
+                self.warn(
+                    Reason::UnsupportedBackend,
+                    FieldPath::of(&["spec", field]),
+                    message,
+                );
             }
         }
     }
 
     /// A common error is the port of the pod instead of that of the Service.
-    pub(super) fn ports_of_matches(&mut self, routes: &HttpRoutes, field: impl Fn(usize) -> FieldPath) {
-        let services: Option<Vec<_>> =
-            routes.parents.iter().map(|parent| self.find(&parent.service)).collect();
-        let is_known =
-            |services: &Vec<Vec<_>>| !services.is_empty() && services.iter().all(|found| !found.is_empty());
-        let Some(services) = services.filter(is_known) else { return };
+    pub(super) fn ports_of_matches(
+        &mut self,
+        routes: &HttpRoutes,
+        field: impl Fn(usize) -> FieldPath,
+    ) {
+        let services: Option<Vec<_>> = routes
+            .parents
+            .iter()
+            .map(|parent| self.find(&parent.service))
+            .collect();
+        let is_known = |services: &Vec<Vec<_>>| {
+            !services.is_empty() && services.iter().all(|found| !found.is_empty())
+        };
+        let Some(services) = services.filter(is_known) else {
+            return;
+        };
         let services = services.concat();
         for (index, rule) in routes.rules.iter().enumerate() {
-            let named = rule.matches.iter().filter_map(|condition| NonZeroU16::new(condition.port?));
-            for port in named.collect::<BTreeSet<_>>().into_iter().filter(|port| !has_port(&services, *port))
+            let named = rule
+                .matches
+                .iter()
+                .filter_map(|condition| NonZeroU16::new(condition.port?));
+            for port in named
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .filter(|port| !has_port(&services, *port))
             {
-                let message =
-                    format!("no host has the TCP port {port}; their Services have {}", ports(&services));
+                let message = format!(
+                    "no host has the TCP port {port}; their Services have {}",
+                    ports(&services)
+                );
                 self.warn(Reason::UnknownPort, field(index).key("match"), message);
             }
         }
@@ -135,9 +192,16 @@ impl<'a> Checker<'a> {
 }
 
 fn has_port(services: &[&CatalogEntry], port: NonZeroU16) -> bool {
-    services.iter().any(|service| service.tcp.is_empty() || service.tcp.contains_key(&port))
+    services
+        .iter()
+        .any(|service| service.tcp.is_empty() || service.tcp.contains_key(&port))
 }
 
 fn ports(services: &[&CatalogEntry]) -> String {
-    list(services.iter().flat_map(|service| service.tcp.keys()).collect::<BTreeSet<_>>())
+    list(
+        services
+            .iter()
+            .flat_map(|service| service.tcp.keys())
+            .collect::<BTreeSet<_>>(),
+    )
 }

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use agent_objects::source_state::{Reason, Severity};
-use agent_objects::{FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, PeerAuthentication, Resource};
+use agent_objects::{
+    FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, PeerAuthentication, Resource,
+};
 use agent_policy::telemetry::Telemetry;
 use agent_policy::{
     AuthorizationPolicy, GatewayTarget, ISTIO_ROOT, PolicyTarget, RequestAuthentication, Selection,
@@ -15,10 +17,20 @@ use crate::MeshSettings;
 use crate::ingress::istio::is_shared;
 
 pub(super) fn check(objects: &LocalObjects, settings: &MeshSettings) -> Vec<AnalysisFinding> {
-    let MeshSettings { root, semantics, .. } = settings;
-    let shared = || objects.istio_gateways.iter().filter(|(key, gateway)| is_shared(key, gateway, settings));
+    let MeshSettings {
+        root, semantics, ..
+    } = settings;
+    let shared = || {
+        objects
+            .istio_gateways
+            .iter()
+            .filter(|(key, gateway)| is_shared(key, gateway, settings))
+    };
     let mesh_wide = Selection::Pods([].into());
-    let peers = objects.peer_authentications.iter().filter(|(_, policy)| policy.selector.is_empty());
+    let peers = objects
+        .peer_authentications
+        .iter()
+        .filter(|(_, policy)| policy.selector.is_empty());
     let peers = peers.map(|(key, _)| (&PeerAuthentication::RESOURCE, key, &mesh_wide));
     let access = objects
         .authorization_policies
@@ -28,7 +40,10 @@ pub(super) fn check(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Anal
         .request_authentications
         .iter()
         .map(|(key, policy)| (&RequestAuthentication::RESOURCE, key, &policy.selection));
-    let telemetries = objects.telemetries.iter().filter(|(_, telemetry)| telemetry.has_no_selector());
+    let telemetries = objects
+        .telemetries
+        .iter()
+        .filter(|(_, telemetry)| telemetry.has_no_selector());
     let telemetries = telemetries.map(|(key, _)| (&Telemetry::RESOURCE, key, &mesh_wide));
     let finding = |(kind, key, selection): (&'static Resource, &ObjectKey, &Selection)| {
         let message = match selection {
@@ -64,7 +79,10 @@ pub(super) fn selects_istio_gateway(objects: &LocalObjects, selection: &Selectio
     selects_any(objects.istio_gateways.values(), selection)
 }
 
-fn selects_any<'a>(gateways: impl Iterator<Item = &'a Arc<IstioGateway>>, selection: &Selection) -> bool {
+fn selects_any<'a>(
+    gateways: impl Iterator<Item = &'a Arc<IstioGateway>>,
+    selection: &Selection,
+) -> bool {
     let mut gateways =
         gateways.map(|gateway| GatewayTarget::new(&gateway_labels(&gateway.selector), [].into()));
     selection.labels().is_some_and(|labels| !labels.is_empty())

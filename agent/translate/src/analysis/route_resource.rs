@@ -6,7 +6,9 @@ use std::num::NonZeroU16;
 use agent_ir::{Origin, Unresolved};
 use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, Kind, ParentRef, VirtualService};
-use agent_policy::{Action, Destination, Domain, Forward, HttpRoutes, HttpRule, Order, Parent, RuleEntry};
+use agent_policy::{
+    Action, Destination, Domain, Forward, HttpRoutes, HttpRule, Order, Parent, RuleEntry,
+};
 use federation_model::AppProtocol;
 
 use super::hidden_rules::hidden_rules;
@@ -45,11 +47,19 @@ const ROUTE: Fields = Fields {
     parents: "parentRefs",
     rules: "rules",
     destinations: "backendRefs",
-    destination: DestinationFields { service: &["name"], port: &["port"], subset: &[] },
+    destination: DestinationFields {
+        service: &["name"],
+        port: &["port"],
+        subset: &[],
+    },
 };
 
 /// Mirrors can be in several fields, so that the rule is reported.
-const MIRROR: DestinationFields = DestinationFields { service: &[], port: &[], subset: &[] };
+const MIRROR: DestinationFields = DestinationFields {
+    service: &[],
+    port: &[],
+    subset: &[],
+};
 
 impl Checker<'_> {
     pub(super) fn virtual_service(&mut self, service: &VirtualService, is_at_ingress: bool) {
@@ -65,8 +75,13 @@ impl Checker<'_> {
             .map(|parent| entry_key(self.key, parent))
             .filter(|key| !self.objects.service_entries.contains_key(key))
         {
-            let message = format!("there is no valid ServiceEntry {entry}; create it or correct the name");
-            self.warn(Reason::UnknownService, FieldPath::of(&["spec", ROUTE.parents]), message);
+            let message =
+                format!("there is no valid ServiceEntry {entry}; create it or correct the name");
+            self.warn(
+                Reason::UnknownService,
+                FieldPath::of(&["spec", ROUTE.parents]),
+                message,
+            );
         }
         self.http_routes(&ROUTE, routes, |rule| rule, false);
     }
@@ -89,7 +104,11 @@ impl Checker<'_> {
                 };
                 self.forward(fields, &field(index), forward, &origins);
                 // Gateways of other controllers may support more.
-                let severity = if routes.parents.is_empty() { Severity::Warning } else { Severity::Error };
+                let severity = if routes.parents.is_empty() {
+                    Severity::Warning
+                } else {
+                    Severity::Error
+                };
                 self.unsupported_backends(severity, field(index).key(fields.destinations), forward);
             }
         }
@@ -98,8 +117,10 @@ impl Checker<'_> {
                 Order::AsWritten => "move this rule before it, or remove one of them",
                 Order::MostSpecific => "change the conditions, or remove one of them",
             };
-            let message =
-                format!("never applies, because {} matches all of its requests: {next_step}", field(by));
+            let message = format!(
+                "never applies, because {} matches all of its requests: {next_step}",
+                field(by)
+            );
             self.warn(Reason::HiddenRule, field(rule), message);
         }
         let parents = FieldPath::of(&["spec", fields.parents]);
@@ -118,7 +139,9 @@ impl Checker<'_> {
                     **app != AppProtocol::Tcp
                         && parent.port.is_none_or(|named| named == **port)
                         && (matches.is_empty()
-                            || matches.iter().any(|one| one.port.is_none_or(|named| named == port.get())))
+                            || matches
+                                .iter()
+                                .any(|one| one.port.is_none_or(|named| named == port.get())))
                 });
                 origins.extend(ports.map(|(port, _)| Origin::Service(domain, *port)));
             }
@@ -126,10 +149,20 @@ impl Checker<'_> {
         origins
     }
 
-    fn forward(&mut self, fields: &Fields, rule: &FieldPath, forward: &Forward, origins: &BTreeSet<Origin>) {
+    fn forward(
+        &mut self,
+        fields: &Fields,
+        rule: &FieldPath,
+        forward: &Forward,
+        origins: &BTreeSet<Origin>,
+    ) {
         let destinations = rule.clone().key(fields.destinations);
         for (index, weighted) in forward.to.iter().enumerate() {
-            let severity = if weighted.weight == 0 { Severity::Warning } else { Severity::Error };
+            let severity = if weighted.weight == 0 {
+                Severity::Warning
+            } else {
+                Severity::Error
+            };
             let field = destinations.clone().index(index);
             if let Some(to) = &weighted.to {
                 self.destination(severity, to, origins, &field, &fields.destination);
@@ -150,29 +183,52 @@ impl Checker<'_> {
     fn delegations(&mut self, service: &VirtualService) {
         let all = &self.objects.virtual_services;
         // In files, the delegate can be in the cluster already.
-        let severity = if self.inventory.is_complete() { Severity::Error } else { Severity::Warning };
-        for (delegation, delegate) in service.delegations.iter().zip(delegates(self.key, service, all)) {
+        let severity = if self.inventory.is_complete() {
+            Severity::Error
+        } else {
+            Severity::Warning
+        };
+        for (delegation, delegate) in service
+            .delegations
+            .iter()
+            .zip(delegates(self.key, service, all))
+        {
             if let Err(message) = delegate {
-                let field = FieldPath::of(&["spec", "http"]).index(delegation.position).key("delegate");
+                let field = FieldPath::of(&["spec", "http"])
+                    .index(delegation.position)
+                    .key("delegate");
                 self.add(severity, Reason::InvalidDelegate, field, message);
             }
         }
     }
 
     fn unsupported_backends(&mut self, severity: Severity, field: FieldPath, forward: &Forward) {
-        for (index, _) in forward.to.iter().enumerate().filter(|(_, weighted)| weighted.to.is_none()) {
-            let message =
-                "is of an unsupported kind, so that its requests fail: use a Service or a ServiceImport";
+        for (index, _) in forward
+            .to
+            .iter()
+            .enumerate()
+            .filter(|(_, weighted)| weighted.to.is_none())
+        {
+            let message = "is of an unsupported kind, so that its requests fail: use a Service or a ServiceImport";
             let field = field.clone().index(index).key("kind");
-            self.add(severity, Reason::UnsupportedBackend, field, message.to_owned());
+            self.add(
+                severity,
+                Reason::UnsupportedBackend,
+                field,
+                message.to_owned(),
+            );
         }
     }
 
     /// With Istio's semantics, a destination without a port has that of the Gateway's server.
     fn has_server_port(&self, ports: &BTreeSet<NonZeroU16>) -> bool {
-        let names = self.own_virtual_service().into_iter().flat_map(|own| &own.for_gateways);
-        let gateways =
-            names.flat_map(|own| &own.names).filter_map(|name| self.objects.istio_gateways.get(name));
+        let names = self
+            .own_virtual_service()
+            .into_iter()
+            .flat_map(|own| &own.for_gateways);
+        let gateways = names
+            .flat_map(|own| &own.names)
+            .filter_map(|name| self.objects.istio_gateways.get(name));
         let mut servers = gateways.flat_map(|gateway| &gateway.servers);
         self.settings.semantics.is_istio() && servers.any(|server| ports.contains(&server.port))
     }
@@ -189,7 +245,9 @@ impl Checker<'_> {
         let field = |below: &[&str]| field.clone().join(FieldPath::of(below));
         let service = &to.service;
         // Routes of an external service search all domains, which also suits an unknown origin.
-        let unknown = origins.is_empty().then_some(Origin::Service(Domain::External, NonZeroU16::MAX));
+        let unknown = origins
+            .is_empty()
+            .then_some(Origin::Service(Domain::External, NonZeroU16::MAX));
         let results: BTreeSet<_> = origins
             .iter()
             .chain(&unknown)
@@ -204,20 +262,32 @@ impl Checker<'_> {
             );
             self.warn(Reason::OtherNamespace, field(fields.service), message);
         }
-        let Some(Err(reason)) = results.last() else { return };
+        let Some(Err(reason)) = results.last() else {
+            return;
+        };
         // Only the requests to some ports or names fail.
-        let severity = if results.first().is_some_and(Result::is_ok) { Severity::Warning } else { severity };
+        let severity = if results.first().is_some_and(Result::is_ok) {
+            Severity::Warning
+        } else {
+            severity
+        };
         let name = name_of(service);
         match (reason, self.find(service)) {
             (Unresolved::Service, _) if self.inventory.aliases.get(service).is_some() => {
                 let message = format!(
                     "{name} is of type ExternalName, and this route cannot follow it: name its target"
                 );
-                return self.add(severity, Reason::UnsupportedBackend, field(fields.service), message);
+                return self.add(
+                    severity,
+                    Reason::UnsupportedBackend,
+                    field(fields.service),
+                    message,
+                );
             }
             (Unresolved::Port(known), _)
-                if to.port.is_none() && origins.contains(&Origin::Ingress) && self.has_server_port(known) => {
-            }
+                if to.port.is_none()
+                    && origins.contains(&Origin::Ingress)
+                    && self.has_server_port(known) => {}
             (Unresolved::Service, Some(found)) if found.is_empty() => {
                 return self.add_unknown_service(severity, field(fields.service), service);
             }
@@ -225,14 +295,25 @@ impl Checker<'_> {
                 let message = format!(
                     "{name} exists only as a local or only as an imported service, so requests to the other name fail: use the full name"
                 );
-                return self.add(severity, Reason::UnknownService, field(fields.service), message);
+                return self.add(
+                    severity,
+                    Reason::UnknownService,
+                    field(fields.service),
+                    message,
+                );
             }
             (Unresolved::Port(known), _) if !known.is_empty() || self.inventory.is_complete() => {
                 let message = match to.port {
-                    Some(port) => Some(format!("{name} has no TCP port {port}; it has {}", list(known))),
-                    None => unknown
-                        .is_none()
-                        .then(|| format!("is required, because {name} has the TCP ports {}", list(known))),
+                    Some(port) => Some(format!(
+                        "{name} has no TCP port {port}; it has {}",
+                        list(known)
+                    )),
+                    None => unknown.is_none().then(|| {
+                        format!(
+                            "is required, because {name} has the TCP ports {}",
+                            list(known)
+                        )
+                    }),
                 };
                 if let Some(message) = message {
                     self.add(severity, Reason::UnknownPort, field(fields.port), message);
@@ -251,16 +332,31 @@ impl Checker<'_> {
                 let subsets = list(rule.subsets.keys());
                 (
                     severity,
-                    format!("DestinationRule {key} does not define the subset {subset:?}; it has {subsets}"),
+                    format!(
+                        "DestinationRule {key} does not define the subset {subset:?}; it has {subsets}"
+                    ),
                 )
             }
             // In files, it can be in the cluster already.
             None => {
-                let message =
-                    format!("no known DestinationRule for {service} defines the subset {subset:?}; add one");
-                (if self.inventory.is_complete() { severity } else { Severity::Warning }, message)
+                let message = format!(
+                    "no known DestinationRule for {service} defines the subset {subset:?}; add one"
+                );
+                (
+                    if self.inventory.is_complete() {
+                        severity
+                    } else {
+                        Severity::Warning
+                    },
+                    message,
+                )
             }
         };
-        self.add(severity, Reason::UnknownSubset, field(fields.subset), message);
+        self.add(
+            severity,
+            Reason::UnknownSubset,
+            field(fields.subset),
+            message,
+        );
     }
 }

@@ -30,11 +30,13 @@ impl Checker<'_> {
             (Selection::Gateways(one), Selection::Gateways(other)) => {
                 one.iter().any(|name| other.contains(name))
             }
-            (Selection::Pods(one), Selection::Pods(other)) if one.is_empty() == other.is_empty() => {
+            (Selection::Pods(one), Selection::Pods(other))
+                if one.is_empty() == other.is_empty() =>
+            {
                 one == other
-                    || pods
-                        .clone()
-                        .any(|(_, labels)| matches_labels(one, labels) && matches_labels(other, labels))
+                    || pods.clone().any(|(_, labels)| {
+                        matches_labels(one, labels) && matches_labels(other, labels)
+                    })
             }
             _ => false,
         };
@@ -55,7 +57,11 @@ impl Checker<'_> {
     fn providers(&mut self, telemetry: &Telemetry, providers: &Providers) {
         for (index, rule) in telemetry.metrics.iter().enumerate() {
             for name in &rule.providers {
-                self.provider(("metrics", index), name, (name == PROMETHEUS).then_some(None));
+                self.provider(
+                    ("metrics", index),
+                    name,
+                    (name == PROMETHEUS).then_some(None),
+                );
             }
         }
         for (index, rule) in telemetry.access_logging.iter().enumerate() {
@@ -69,13 +75,22 @@ impl Checker<'_> {
         }
         for (index, rule) in telemetry.tracing.iter().enumerate() {
             if let Some(name) = &rule.provider {
-                self.provider(("tracing", index), name, providers.for_traces(name).map(Some));
+                self.provider(
+                    ("tracing", index),
+                    name,
+                    providers.for_traces(name).map(Some),
+                );
             }
         }
     }
 
     /// `found` has the collector of a provider that exists and needs one.
-    fn provider(&mut self, (list, index): (&str, usize), name: &str, found: Option<Option<Collector>>) {
+    fn provider(
+        &mut self,
+        (list, index): (&str, usize),
+        name: &str,
+        found: Option<Option<Collector>>,
+    ) {
         let field = FieldPath::of(&["spec", list]).index(index).key("providers");
         match found {
             None => {
@@ -84,7 +99,9 @@ impl Checker<'_> {
                 );
                 self.warn(Reason::UnknownProvider, field, message);
             }
-            Some(Some(Collector { service, .. })) if self.inventory.catalog.provider(&service).is_none() => {
+            Some(Some(Collector { service, .. }))
+                if self.inventory.catalog.provider(&service).is_none() =>
+            {
                 let message = format!(
                     "the provider {name:?} sends to {service}, which does not exist; create the Service or correct it"
                 );

@@ -17,7 +17,10 @@ use crate::testing::{clusterset, translate};
 fn decode<K: Kind>(spec: &Value) -> (ObjectKey, Arc<K>) {
     let object = json!({ "metadata": { "name": "web", "namespace": "shop" }, "spec": spec });
     let document = Document::from_value(&object).unwrap();
-    (document.key().clone(), Arc::new(K::decode(&document).unwrap()))
+    (
+        document.key().clone(),
+        Arc::new(K::decode(&document).unwrap()),
+    )
 }
 
 /// The service `web` with one pod of version 1.
@@ -61,7 +64,8 @@ fn settings(root: &str) -> MeshSettings {
 
 #[test]
 fn resources_are_checked_after_a_change_of_what_they_depend_on() {
-    let subsets = ["v1", "v2"].map(|version| json!({ "name": version, "labels": { "version": version } }));
+    let subsets =
+        ["v1", "v2"].map(|version| json!({ "name": version, "labels": { "version": version } }));
     let routes = ["web", "web.shop.svc.clusterset.local"]
         .map(|host| json!({ "destination": { "host": host }, "weight": 50 }));
     let objects = LocalObjects {
@@ -74,20 +78,35 @@ fn resources_are_checked_after_a_change_of_what_they_depend_on() {
     };
     let mut view = clusterset();
     let mut checks = Analyzer::new(settings("isthmus-system"));
-    let mut update = |mesh: &MeshObjects,
-                      view: &Clusterset|
-     -> Option<Vec<(Severity, &'static str, String)>> {
-        let findings =
-            checks.update(&objects, Inventory::new(&translate(&objects, mesh.clone(), view.clone())))?;
-        let describe =
-            |finding: AnalysisFinding| (finding.severity, finding.reason.as_str(), finding.field.to_string());
-        Some(findings.into_iter().map(describe).collect())
-    };
+    let mut update =
+        |mesh: &MeshObjects, view: &Clusterset| -> Option<Vec<(Severity, &'static str, String)>> {
+            let findings = checks.update(
+                &objects,
+                Inventory::new(&translate(&objects, mesh.clone(), view.clone())),
+            )?;
+            let describe = |finding: AnalysisFinding| {
+                (
+                    finding.severity,
+                    finding.reason.as_str(),
+                    finding.field.to_string(),
+                )
+            };
+            Some(findings.into_iter().map(describe).collect())
+        };
     let empty_subset = (Severity::Warning, "empty_subset", "spec.subsets".to_owned());
-    let unknown =
-        |index| (Severity::Error, "unknown_service", format!("spec.http[0].route[{index}].destination.host"));
+    let unknown = |index| {
+        (
+            Severity::Error,
+            "unknown_service",
+            format!("spec.http[0].route[{index}].destination.host"),
+        )
+    };
     let web = mesh("web");
-    assert_eq!(update(&web, &view), Some(vec![unknown(1), empty_subset.clone()]), "not exported");
+    assert_eq!(
+        update(&web, &view),
+        Some(vec![unknown(1), empty_subset.clone()]),
+        "not exported"
+    );
     assert_eq!(update(&web, &view), None, "unchanged");
     view.imports.insert(
         "shop/web:80".parse().unwrap(),
@@ -104,7 +123,10 @@ fn routes_that_are_only_for_gateways_are_not_checked() {
     for (parent, expected) in [(service, 1), (json!({ "name": "gateway" }), 0)] {
         let rule = json!({ "backendRefs": [{ "kind": "Bucket", "name": "a" }] });
         let route = decode::<HttpRoute>(&json!({ "parentRefs": [parent], "rules": [rule] }));
-        let objects = LocalObjects { http_routes: [route].into(), ..LocalObjects::default() };
+        let objects = LocalObjects {
+            http_routes: [route].into(),
+            ..LocalObjects::default()
+        };
         let mut checks = Analyzer::new(settings("isthmus-system"));
         let findings = checks.update(
             &objects,
@@ -127,9 +149,18 @@ fn policies_are_compared_with_pods_and_trust_domains() {
         .insert("west.lab".parse().unwrap(), "west".parse().unwrap());
     for (spec, expected) in [
         (json!({ "selector": version("v1"), "rules": [{}] }), &[][..]),
-        (json!({ "selector": version("v9"), "rules": [{}] }), &["selects_nothing"]),
-        (json!({ "rules": [{ "from": from(json!({ "serviceAccounts": ["web"] })) }] }), &[]),
-        (json!({ "rules": [{ "from": from(json!({ "serviceAccounts": ["wbe"] })) }] }), &["unknown_client"]),
+        (
+            json!({ "selector": version("v9"), "rules": [{}] }),
+            &["selects_nothing"],
+        ),
+        (
+            json!({ "rules": [{ "from": from(json!({ "serviceAccounts": ["web"] })) }] }),
+            &[],
+        ),
+        (
+            json!({ "rules": [{ "from": from(json!({ "serviceAccounts": ["wbe"] })) }] }),
+            &["unknown_client"],
+        ),
         (
             json!({ "rules": [{ "from": from(json!({ "principals": ["nort.lab/*"] })) }] }),
             &["unknown_client"],
@@ -138,16 +169,30 @@ fn policies_are_compared_with_pods_and_trust_domains() {
             json!({ "rules": [{ "from": from(json!({ "principals": ["cluster.local/ns/shop/sa/web"] })) }] }),
             &[],
         ),
-        (json!({ "rules": [{ "to": [{ "operation": { "methods": ["GET"] } }] }] }), &["not_http"]),
-        (json!({ "rules": [{ "to": [{ "operation": { "methods": ["GET"], "ports": ["80"] } }] }] }), &[]),
+        (
+            json!({ "rules": [{ "to": [{ "operation": { "methods": ["GET"] } }] }] }),
+            &["not_http"],
+        ),
+        (
+            json!({ "rules": [{ "to": [{ "operation": { "methods": ["GET"], "ports": ["80"] } }] }] }),
+            &[],
+        ),
     ] {
-        let objects =
-            LocalObjects { authorization_policies: [decode(&spec)].into(), ..LocalObjects::default() };
+        let objects = LocalObjects {
+            authorization_policies: [decode(&spec)].into(),
+            ..LocalObjects::default()
+        };
         let mut checks = Analyzer::new(settings("isthmus-system"));
         let findings = checks
-            .update(&objects, Inventory::new(&translate(&objects, mesh.clone(), view.clone())))
+            .update(
+                &objects,
+                Inventory::new(&translate(&objects, mesh.clone(), view.clone())),
+            )
             .unwrap();
-        let codes: Vec<_> = findings.iter().map(|finding| finding.reason.as_str()).collect();
+        let codes: Vec<_> = findings
+            .iter()
+            .map(|finding| finding.reason.as_str())
+            .collect();
         assert_eq!(codes, expected, "{spec}");
     }
 }
@@ -155,8 +200,15 @@ fn policies_are_compared_with_pods_and_trust_domains() {
 #[test]
 fn mesh_wide_policy_in_istio_system_needs_it_as_root_namespace() {
     let (_, policy) = decode(&json!({ "mtls": { "mode": "STRICT" } }));
-    let peer_authentications = [(ObjectKey::from("istio-system/default".to_owned()), policy)].into();
-    let objects = LocalObjects { peer_authentications, ..LocalObjects::default() };
+    let peer_authentications =
+        [(ObjectKey::from("istio-system/default".to_owned()), policy)].into();
+    let objects = LocalObjects {
+        peer_authentications,
+        ..LocalObjects::default()
+    };
     let findings = |root: &str| root_namespace::check(&objects, &settings(root)).len();
-    assert_eq!([findings("isthmus-system"), findings("istio-system")], [1, 0]);
+    assert_eq!(
+        [findings("isthmus-system"), findings("istio-system")],
+        [1, 0]
+    );
 }

@@ -27,25 +27,45 @@ struct UndeclaredPort<'a> {
 }
 
 fn undeclared_ports(inventory: &Inventory) -> Vec<UndeclaredPort<'_>> {
-    let ports = inventory.endpoints.iter().filter_map(|(service, endpoints)| {
-        let entry = inventory.catalog.get(Domain::Cluster, service)?;
-        let (port, _) = entry.tcp.iter().find(|(_, app)| **app == AppProtocol::Undeclared)?;
-        let mut found = UndeclaredPort { service, port: *port, pods: Vec::new(), has_waypoint: false };
-        for labels in endpoints.iter().filter(|labels| !labels.is_empty()) {
-            let is_ambient = inventory.ambient.contains(&(service.namespace.clone(), Arc::clone(labels)));
-            if !is_ambient || labels.contains_key(USE_WAYPOINT) {
-                found.pods.push(labels);
-                found.has_waypoint |= is_ambient;
+    let ports = inventory
+        .endpoints
+        .iter()
+        .filter_map(|(service, endpoints)| {
+            let entry = inventory.catalog.get(Domain::Cluster, service)?;
+            let (port, _) = entry
+                .tcp
+                .iter()
+                .find(|(_, app)| **app == AppProtocol::Undeclared)?;
+            let mut found = UndeclaredPort {
+                service,
+                port: *port,
+                pods: Vec::new(),
+                has_waypoint: false,
+            };
+            for labels in endpoints.iter().filter(|labels| !labels.is_empty()) {
+                let is_ambient = inventory
+                    .ambient
+                    .contains(&(service.namespace.clone(), Arc::clone(labels)));
+                if !is_ambient || labels.contains_key(USE_WAYPOINT) {
+                    found.pods.push(labels);
+                    found.has_waypoint |= is_ambient;
+                }
             }
-        }
-        Some(found)
-    });
+            Some(found)
+        });
     ports.collect()
 }
 
 impl Checker<'_> {
-    fn needs_declared_protocol(&mut self, ports: &[UndeclaredPort<'_>], selection: &Selection, effect: &str) {
-        let Selection::Pods(selector) = selection else { return };
+    fn needs_declared_protocol(
+        &mut self,
+        ports: &[UndeclaredPort<'_>],
+        selection: &Selection,
+        effect: &str,
+    ) {
+        let Selection::Pods(selector) = selection else {
+            return;
+        };
         let selected = ports.iter().find(|UndeclaredPort { service, pods, .. }| {
             self.reaches(self.key, service.namespace.as_str())
                 && pods.iter().any(|labels| matches_labels(selector, labels))
@@ -54,7 +74,11 @@ impl Checker<'_> {
             let message = format!(
                 "port {port} of Service {service} declares no protocol, so a connection that is not detected as HTTP {effect}; {NEXT_STEP}"
             );
-            self.warn(Reason::UndeclaredProtocol, FieldPath::of(&["spec"]), message);
+            self.warn(
+                Reason::UndeclaredProtocol,
+                FieldPath::of(&["spec"]),
+                message,
+            );
         }
     }
 }
@@ -70,16 +94,27 @@ pub(super) fn check(
             "port {port} declares no protocol, so a connection that is not detected as HTTP avoids the waypoint; {NEXT_STEP}"
         );
         check(&Service::RESOURCE, &ObjectKey::from(*service), &|checker| {
-            checker.warn(Reason::UndeclaredProtocol, FieldPath::of(&["spec", "ports"]), &message);
+            checker.warn(
+                Reason::UndeclaredProtocol,
+                FieldPath::of(&["spec", "ports"]),
+                &message,
+            );
         });
     }
     let mut check_policy = |kind, key, selection, effect| {
-        check(kind, key, &|checker| checker.needs_declared_protocol(&ports, selection, effect));
+        check(kind, key, &|checker| {
+            checker.needs_declared_protocol(&ports, selection, effect)
+        });
     };
     for (key, policy) in &objects.authorization_policies {
         if policy.can_deny() && policy.is_about_requests() {
             let effect = "is denied if it could carry a denied request";
-            check_policy(&AuthorizationPolicy::RESOURCE, key, &policy.selection, effect);
+            check_policy(
+                &AuthorizationPolicy::RESOURCE,
+                key,
+                &policy.selection,
+                effect,
+            );
         }
     }
     for (key, policy) in &objects.request_authentications {
@@ -91,6 +126,11 @@ pub(super) fn check(
         );
     }
     for (key, policy) in &objects.rate_limit_policies {
-        check_policy(&RateLimitPolicy::RESOURCE, key, &policy.selection, "avoids the limits");
+        check_policy(
+            &RateLimitPolicy::RESOURCE,
+            key,
+            &policy.selection,
+            "avoids the limits",
+        );
     }
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use agent_data_plane::Via;
 use agent_ir::{
-    Backend, ClientBackends, Credentials, DataPlaneMode, Discovery, Endpoint, IngressGateway, SecretError,
+    Backend, ClientBackends, Credentials, DataPlaneMode, Discovery, Endpoint, IngressGateway,
+    SecretError,
 };
 use agent_objects::{Kind, ObjectKey};
 use agent_policy::{
@@ -40,20 +41,30 @@ impl Context<'_> {
             Some(TlsMode::Disable | TlsMode::Server(_))
                 if backend.id.domain == Domain::External
                     && (!self.settings.semantics.is_istio() || backend.port.is_plaintext()) => {}
-            Some(TlsMode::Disable | TlsMode::Server(_)) => {
-                backend.port.filter_map(|endpoint| Some(Endpoint { via: Via::Plain, ..endpoint }))
+            Some(TlsMode::Disable | TlsMode::Server(_)) => backend.port.filter_map(|endpoint| {
+                Some(Endpoint {
+                    via: Via::Plain,
+                    ..endpoint
+                })
+            }),
+            Some(TlsMode::Mesh) if self.settings.semantics.is_istio() => {
+                self.require_mtls(backend, None)
             }
-            Some(TlsMode::Mesh) if self.settings.semantics.is_istio() => self.require_mtls(backend, None),
             Some(TlsMode::MeshWithSni(sni)) => self.require_mtls(backend, Some(&sni)),
             Some(TlsMode::MeshWithNames { sni, .. }) => self.require_mtls(backend, sni.as_ref()),
             Some(TlsMode::Mesh) | None => {}
         }
         if let Some((tls, name)) = backend.policy.origination().zip(backend.secret()) {
-            let rule = self.routing.destination_rules.select(&backend.id.host(), owner, client);
+            let rule = self
+                .routing
+                .destination_rules
+                .select(&backend.id.host(), owner, client);
             let namespace = self.secret_namespace(rule, name, client, caller);
-            let credentials =
-                namespace.clone().and_then(|namespace| self.credentials(tls, &secret(namespace, name)));
-            (backend.credentials, backend.secret_namespace) = (credentials, namespace.ok().cloned());
+            let credentials = namespace
+                .clone()
+                .and_then(|namespace| self.credentials(tls, &secret(namespace, name)));
+            (backend.credentials, backend.secret_namespace) =
+                (credentials, namespace.ok().cloned());
         }
         self.restrict_files(backend, owner, client, caller);
         if backend.credentials.is_err() {
@@ -65,7 +76,12 @@ impl Context<'_> {
             .limits
             .as_ref()
             .is_some_and(|limits| limits.http_version == Some(HttpVersion::Http2));
-        if upgrades && backend.port.endpoints().all(|endpoint| endpoint.via == Via::Plain) {
+        if upgrades
+            && backend
+                .port
+                .endpoints()
+                .all(|endpoint| endpoint.via == Via::Plain)
+        {
             backend.port.app = AppProtocol::Http2;
         }
     }
@@ -84,9 +100,14 @@ impl Context<'_> {
             return Err(SecretError::NotAllowed);
         }
         let (namespace, settings) = (rule.namespace.as_str(), self.settings);
-        let user = SecretUser::DestinationRule { namespace, proxy: proxy.as_str(), settings };
-        let allowed =
-            [proxy, &rule.namespace].into_iter().find(|owner| may_use_secret(user, &secret(owner, name)));
+        let user = SecretUser::DestinationRule {
+            namespace,
+            proxy: proxy.as_str(),
+            settings,
+        };
+        let allowed = [proxy, &rule.namespace]
+            .into_iter()
+            .find(|owner| may_use_secret(user, &secret(owner, name)));
         allowed.ok_or_else(|| {
             SecretError::Invalid(format!(
                 "a gateway in {proxy} cannot use its Secret: give that gateway a DestinationRule with a workloadSelector in {proxy}"
@@ -95,14 +116,27 @@ impl Context<'_> {
     }
 
     /// Removes the paths that the proxy may not load. Without them, it must not connect.
-    fn restrict_files(&self, backend: &mut Backend, owner: &Namespace, client: Client<'_>, caller: Caller) {
-        let Some(TlsMode::Server(tls)) = &mut backend.policy.tls else { return };
+    fn restrict_files(
+        &self,
+        backend: &mut Backend,
+        owner: &Namespace,
+        client: Client<'_>,
+        caller: Caller,
+    ) {
+        let Some(TlsMode::Server(tls)) = &mut backend.policy.tls else {
+            return;
+        };
         if *tls.files == TlsFiles::default() {
             return;
         }
-        let rule = self.routing.destination_rules.select(&backend.id.host(), owner, client);
+        let rule = self
+            .routing
+            .destination_rules
+            .select(&backend.id.host(), owner, client);
         let proxy = client.namespace.map(Namespace::as_str);
-        if rule.is_some_and(|rule| may_use_files(rule.namespace.as_str(), proxy, caller, self.settings)) {
+        if rule.is_some_and(|rule| {
+            may_use_files(rule.namespace.as_str(), proxy, caller, self.settings)
+        }) {
             return;
         }
         *tls.files = TlsFiles::default();
@@ -126,7 +160,8 @@ impl Context<'_> {
                     .filter(|pod| pod.mode == DataPlaneMode::Gateway)?
                     .id
                     .clone();
-                endpoint.via = Via::sidecar(backend.id.port.port.get(), backend.id.host(), [identity]);
+                endpoint.via =
+                    Via::sidecar(backend.id.port.port.get(), backend.id.host(), [identity]);
                 if let (Via::Mtls { sni, .. }, Some(name)) = (&mut endpoint.via, gateway_sni) {
                     sni.clone_from(name);
                 }
@@ -143,7 +178,9 @@ impl Context<'_> {
         if !references(secret).all(|reference| self.contents.has(&reference)) {
             return Err(SecretError::Unread);
         }
-        let certificate = tls.is_mutual.then(|| first_valid(&self.contents.certificates, [secret.clone()]));
+        let certificate = tls
+            .is_mutual
+            .then(|| first_valid(&self.contents.certificates, [secret.clone()]));
         let authorities = (!tls.is_unverified)
             .then(|| first_valid(&self.contents.secret_authorities, authority_secrets(secret)));
         Ok(Credentials {
@@ -151,7 +188,10 @@ impl Context<'_> {
                 .transpose()
                 .map_err(SecretError::Invalid)?
                 .map(|(_, certificate)| certificate),
-            authorities: authorities.transpose().map_err(SecretError::Invalid)?.map(|(_, pem)| pem),
+            authorities: authorities
+                .transpose()
+                .map_err(SecretError::Invalid)?
+                .map(|(_, pem)| pem),
         })
     }
 }
@@ -178,13 +218,20 @@ pub(crate) fn used_secrets<'a>(
         let name = backend.secret().map_or("", String::as_str);
         if let Err(SecretError::Invalid(error)) = &backend.credentials {
             let sources = backend.sources.iter();
-            used.errors.extend(sources.map(|source| ((source.clone(), name.to_owned()), error.clone())));
+            used.errors
+                .extend(sources.map(|source| ((source.clone(), name.to_owned()), error.clone())));
         }
         if let Some(namespace) = &backend.secret_namespace {
-            let rule = backend.sources.iter().find(|source| source.kind == DestinationRule::RESOURCE.kind);
-            let user = rule.and_then(|rule| rule.key.split('/').next()).unwrap_or(namespace.as_str());
-            used.references
-                .extend(references(&secret(namespace, name)).map(|reference| (user.into(), reference)));
+            let rule = backend
+                .sources
+                .iter()
+                .find(|source| source.kind == DestinationRule::RESOURCE.kind);
+            let user = rule
+                .and_then(|rule| rule.key.split('/').next())
+                .unwrap_or(namespace.as_str());
+            used.references.extend(
+                references(&secret(namespace, name)).map(|reference| (user.into(), reference)),
+            );
         }
     }
     used
@@ -193,16 +240,26 @@ pub(crate) fn used_secrets<'a>(
 /// What the agent reads for a `credentialName`.
 fn references(secret: &ObjectKey) -> impl Iterator<Item = Reference> {
     let authorities = authority_secrets(secret).map(Reference::SecretAuthorities);
-    authorities.into_iter().chain([Reference::Certificate(secret.clone())])
+    authorities
+        .into_iter()
+        .chain([Reference::Certificate(secret.clone())])
 }
 
 fn secret(namespace: &Namespace, name: &str) -> ObjectKey {
-    ObjectKey { namespace: namespace.as_str().into(), name: name.into() }
+    ObjectKey {
+        namespace: namespace.as_str().into(),
+        name: name.into(),
+    }
 }
 
 /// Whether any TLS settings of a rule name a file.
 pub(crate) fn names_files(rule: &DestinationRule) -> bool {
-    let of_subsets = rule.subsets.values().flat_map(|subset| subset.ports.values().chain([&subset.policy]));
+    let of_subsets = rule
+        .subsets
+        .values()
+        .flat_map(|subset| subset.ports.values().chain([&subset.policy]));
     let policies = rule.ports.values().chain([&rule.policy]).chain(of_subsets);
-    policies.filter_map(|policy| policy.origination()).any(|tls| *tls.files != TlsFiles::default())
+    policies
+        .filter_map(|policy| policy.origination())
+        .any(|tls| *tls.files != TlsFiles::default())
 }

@@ -6,7 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use agent_data_plane::Via;
 use agent_ir::{Discovery, Endpoint, PortEndpoints, server_name};
-use agent_policy::{EntryPort, ExternalHost, Resolution, Source, Subset, WorkloadEntry, matches_labels};
+use agent_policy::{
+    EntryPort, ExternalHost, Resolution, Source, Subset, WorkloadEntry, matches_labels,
+};
 use federation_model::SpiffeId;
 
 use crate::translator::Context;
@@ -30,7 +32,11 @@ impl Context<'_> {
         subset: Option<&Subset>,
         lists: &EndpointLists,
     ) -> (PortEndpoints, Discovery) {
-        let key = (host.source.clone(), port.clone(), subset.map(|subset| subset.labels.clone()));
+        let key = (
+            host.source.clone(),
+            port.clone(),
+            subset.map(|subset| subset.labels.clone()),
+        );
         if let Some(list) = lists.0.borrow().get(&key) {
             return list.clone();
         }
@@ -44,15 +50,24 @@ impl Context<'_> {
                 .map_or(Discovery::Static, |path| Discovery::Socket(path.to_owned())),
             Resolution::Original => Discovery::OriginalDestination(port.target),
             resolution => Discovery::Dns {
-                hosts: endpoints.iter().map(|endpoint| endpoint.address.clone()).collect(),
+                hosts: endpoints
+                    .iter()
+                    .map(|endpoint| endpoint.address.clone())
+                    .collect(),
                 first_only: resolution == Resolution::DnsFirst,
             },
         };
-        let targets = endpoints.iter().map(|endpoint| self.external_target(host, port, endpoint)).collect();
+        let targets = endpoints
+            .iter()
+            .map(|endpoint| self.external_target(host, port, endpoint))
+            .collect();
         let targets = PortEndpoints::new(port.app, targets);
         // Otherwise the host is the endpoint, or a part of its SNI.
         if entry.has_endpoints() && targets.is_plaintext() {
-            lists.0.borrow_mut().insert(key, (targets.clone(), discovery.clone()));
+            lists
+                .0
+                .borrow_mut()
+                .insert(key, (targets.clone(), discovery.clone()));
         }
         (targets, discovery)
     }
@@ -60,7 +75,13 @@ impl Context<'_> {
     /// The endpoints that the ServiceEntry lists or selects, or else its host.
     fn external_workloads(
         &self,
-        ExternalHost { host, namespace, entry, workloads, .. }: &ExternalHost,
+        ExternalHost {
+            host,
+            namespace,
+            entry,
+            workloads,
+            ..
+        }: &ExternalHost,
     ) -> Vec<WorkloadEntry> {
         let endpoint = |address, labels| WorkloadEntry {
             address,
@@ -81,9 +102,13 @@ impl Context<'_> {
                 pod.namespace == *namespace && matches_labels(&entry.selector, &pod.labels)
             });
             endpoints.extend(
-                pods.map(|(address, pod)| endpoint(address.to_string(), pod.labels.as_ref().clone())),
+                pods.map(|(address, pod)| {
+                    endpoint(address.to_string(), pod.labels.as_ref().clone())
+                }),
             );
-        } else if endpoints.is_empty() && matches!(entry.resolution, Resolution::Dns | Resolution::DnsFirst) {
+        } else if endpoints.is_empty()
+            && matches!(entry.resolution, Resolution::Dns | Resolution::DnsFirst)
+        {
             endpoints.push(endpoint(host.to_string(), BTreeMap::new()));
         }
         endpoints
@@ -91,13 +116,21 @@ impl Context<'_> {
 
     fn external_target(
         &self,
-        ExternalHost { host, namespace, entry, .. }: &ExternalHost,
+        ExternalHost {
+            host,
+            namespace,
+            entry,
+            ..
+        }: &ExternalHost,
         port: &EntryPort,
         endpoint: &WorkloadEntry,
     ) -> Endpoint {
         let number = endpoint.ports.get(&port.name).unwrap_or(&port.target).get();
         let address = SocketAddr::new(endpoint.address.parse().unwrap_or(UNRESOLVED), number);
-        let pod = self.workloads.at(address.ip()).filter(|pod| pod.mtls_accepted.contains(number));
+        let pod = self
+            .workloads
+            .at(address.ip())
+            .filter(|pod| pod.mtls_accepted.contains(number));
         let ids: Vec<SpiffeId> = match (pod, &endpoint.service_account) {
             _ if !entry.is_internal || entry.resolution != Resolution::Static => Vec::new(),
             (Some(pod), _) => vec![pod.id.clone()],
@@ -106,7 +139,11 @@ impl Context<'_> {
                     .into_iter()
                     .collect()
             }
-            (None, None) => entry.names.iter().filter_map(|name| self.identity(name)).collect(),
+            (None, None) => entry
+                .names
+                .iter()
+                .filter_map(|name| self.identity(name))
+                .collect(),
         };
         let via = Via::sidecar(port.number.get(), server_name(pod, host), ids);
         Endpoint {

@@ -19,30 +19,63 @@ impl Context<'_> {
             return HeadlessPods::new();
         }
         let ports = self.catalog.ports();
-        let headless =
-            ports.map(|(id, ..)| id).filter(|id| id.domain == Domain::Cluster && id.address.is_none());
-        let with_rules = headless.filter(|id @ BackendId { port: ServicePortId { service, .. }, .. }| {
-            self.routing.http.contains_key(&(id.domain, service.clone()))
-                || self.routing.aliases.contains_key(&(id.domain, service.clone()))
-                || self.routing.destination_rules.usable(&id.host(), &service.namespace).next().is_some()
-        });
+        let headless = ports
+            .map(|(id, ..)| id)
+            .filter(|id| id.domain == Domain::Cluster && id.address.is_none());
+        let with_rules = headless.filter(
+            |id @ BackendId {
+                 port: ServicePortId { service, .. },
+                 ..
+             }| {
+                self.routing
+                    .http
+                    .contains_key(&(id.domain, service.clone()))
+                    || self
+                        .routing
+                        .aliases
+                        .contains_key(&(id.domain, service.clone()))
+                    || self
+                        .routing
+                        .destination_rules
+                        .usable(&id.host(), &service.namespace)
+                        .next()
+                        .is_some()
+            },
+        );
         let pods = |id: &BackendId| {
-            Some(self.local_ports.get(&id.port)?.endpoints().map(|endpoint| endpoint.address).collect())
+            Some(
+                self.local_ports
+                    .get(&id.port)?
+                    .endpoints()
+                    .map(|endpoint| endpoint.address)
+                    .collect(),
+            )
         };
-        with_rules.filter_map(|id| Some((id.clone(), pods(&id)?))).collect()
+        with_rules
+            .filter_map(|id| Some((id.clone(), pods(&id)?)))
+            .collect()
     }
 }
 
 fn pod_id(service: &BackendId, pod: SocketAddr) -> BackendId {
-    let port =
-        ServicePortId { port: pod.port().try_into().unwrap_or(service.port.port), ..service.port.clone() };
-    BackendId { address: Some(pod.ip()), port, ..service.clone() }
+    let port = ServicePortId {
+        port: pod.port().try_into().unwrap_or(service.port.port),
+        ..service.port.clone()
+    };
+    BackendId {
+        address: Some(pod.ip()),
+        port,
+        ..service.clone()
+    }
 }
 
 /// A backend for each pod, with the settings of the service. Sidecars detect the protocol of connections to pods.
 pub(crate) fn pod_backends(service: &Backend, pods: &[SocketAddr]) -> Vec<Backend> {
-    let endpoints: BTreeMap<SocketAddr, &Endpoint> =
-        service.port.endpoints().map(|endpoint| (endpoint.address, endpoint)).collect();
+    let endpoints: BTreeMap<SocketAddr, &Endpoint> = service
+        .port
+        .endpoints()
+        .map(|endpoint| (endpoint.address, endpoint))
+        .collect();
     let backend = |pod: &SocketAddr| {
         let port = PortEndpoints::new(
             AppProtocol::Undeclared,
@@ -61,23 +94,37 @@ pub(crate) fn pod_backends(service: &Backend, pods: &[SocketAddr]) -> Vec<Backen
 /// Gives each pod the routes of its service.
 pub(crate) fn with_pod_routes(mut table: RouteTable, headless: &HeadlessPods) -> RouteTable {
     for (service, pods) in headless {
-        let Some(routes) = table.get(service).cloned() else { continue };
-        table.extend(
-            pods.iter().map(|pod| (pod_id(service, *pod), pod_routes(&routes, service, *pod).into())),
-        );
+        let Some(routes) = table.get(service).cloned() else {
+            continue;
+        };
+        table.extend(pods.iter().map(|pod| {
+            (
+                pod_id(service, *pod),
+                pod_routes(&routes, service, *pod).into(),
+            )
+        }));
     }
     table
 }
 
 fn pod_routes(routes: &Routes, service: &BackendId, pod: SocketAddr) -> Routes {
     let mut routes = routes.clone();
-    for backend in routes.destinations.values_mut().flatten().filter(|backend| *backend == service) {
+    for backend in routes
+        .destinations
+        .values_mut()
+        .flatten()
+        .filter(|backend| *backend == service)
+    {
         *backend = pod_id(service, pod);
     }
     // A request that names the pod by its address, such as a scrape, is not for the Service.
     let by_address = routes.rules.0.iter().map(|rule| PortRoute {
         matching: HttpMatch {
-            authority: Some(Text::Prefix(if pod.is_ipv4() { pod.ip().to_string() } else { "[".to_owned() })),
+            authority: Some(Text::Prefix(if pod.is_ipv4() {
+                pod.ip().to_string()
+            } else {
+                "[".to_owned()
+            })),
             client_namespace: rule.matching.client_namespace.clone(),
             client_labels: rule.matching.client_labels.clone(),
             ..HttpMatch::default()

@@ -24,8 +24,16 @@ impl Context<'_> {
 
     /// The `subjectAltNames` of `ISTIO_MUTUAL`, also in the aliases of the local trust domain. `None` without any.
     pub(super) fn accepted_identities(&self, policy: &TrafficPolicy) -> Option<BTreeSet<SpiffeId>> {
-        let Some(TlsMode::MeshWithNames { names, .. }) = &policy.tls else { return None };
-        let equal = || self.settings.aliases.0.iter().chain([&self.clusterset.trust.trust_domain]);
+        let Some(TlsMode::MeshWithNames { names, .. }) = &policy.tls else {
+            return None;
+        };
+        let equal = || {
+            self.settings
+                .aliases
+                .0
+                .iter()
+                .chain([&self.clusterset.trust.trust_domain])
+        };
         let mut accepted = BTreeSet::new();
         for id in names.iter().filter_map(|name| self.identity(name)) {
             if equal().any(|domain| domain == id.trust_domain()) {
@@ -45,9 +53,19 @@ fn in_domain(id: &SpiffeId, domain: &TrustDomain) -> Option<SpiffeId> {
 pub(super) fn restrict(port: &mut PortEndpoints, accepted: Option<BTreeSet<SpiffeId>>) {
     let Some(accepted) = accepted else { return };
     port.filter_map(|mut endpoint| {
-        let Via::Mtls { trust_domain, expect, .. } = &mut endpoint.via else { return None };
-        let ids: BTreeSet<SpiffeId> =
-            accepted.iter().filter(|id| expect.accepts(trust_domain, id)).cloned().collect();
+        let Via::Mtls {
+            trust_domain,
+            expect,
+            ..
+        } = &mut endpoint.via
+        else {
+            return None;
+        };
+        let ids: BTreeSet<SpiffeId> = accepted
+            .iter()
+            .filter(|id| expect.accepts(trust_domain, id))
+            .cloned()
+            .collect();
         if ids.is_empty() {
             return None;
         }

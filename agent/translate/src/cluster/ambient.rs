@@ -19,8 +19,14 @@ type Labels = BTreeMap<String, String>;
 
 /// The labels of a Service that are about waypoints.
 pub fn waypoint_labels(metadata: &ObjectMeta) -> Labels {
-    let labels = metadata.labels.iter().flatten().filter(|(key, _)| key.contains("use-waypoint"));
-    labels.map(|(key, value)| (key.clone(), value.clone())).collect()
+    let labels = metadata
+        .labels
+        .iter()
+        .flatten()
+        .filter(|(key, _)| key.contains("use-waypoint"));
+    labels
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect()
 }
 
 /// The settings of ambient mode.
@@ -48,19 +54,30 @@ impl AmbientSettings {
                 labeled.entry(&id.namespace).or_default();
             }
             let name = own.or_else(|| self.waypoint_of_namespace(&id.namespace, objects));
-            enrolled
-                .service_waypoints
-                .extend(name.filter(|name| name != NONE).map(|name| (id.clone(), name)));
+            enrolled.service_waypoints.extend(
+                name.filter(|name| name != NONE)
+                    .map(|name| (id.clone(), name)),
+            );
         }
         for (id, service) in &objects.services {
-            labeled.entry(&id.namespace).and_modify(|services| services.push(service));
+            labeled
+                .entry(&id.namespace)
+                .and_modify(|services| services.push(service));
         }
-        let machines = if self.has_machines { machines::as_pods(objects, entries) } else { BTreeMap::new() };
+        let machines = if self.has_machines {
+            machines::as_pods(objects, entries)
+        } else {
+            BTreeMap::new()
+        };
         for (key, pod) in objects.pods_without_sidecar.iter().chain(&machines) {
-            let Some(network) = pod.network.as_ref().filter(|network| !network.has_proxy) else { continue };
+            let Some(network) = pod.network.as_ref().filter(|network| !network.has_proxy) else {
+                continue;
+            };
             // The labels of a namespace are unknown during its deletion, when its pods still need their policies.
             if network.machine.is_some()
-                || self.selects(pod, objects).unwrap_or_else(|| network.is_redirected())
+                || self
+                    .selects(pod, objects)
+                    .unwrap_or_else(|| network.is_redirected())
             {
                 let pod = self.with_waypoint(
                     pod,
@@ -105,15 +122,24 @@ impl AmbientSettings {
             if !service.selector.is_empty() {
                 return matches_labels(&service.selector, &pod.labels);
             }
-            let mut endpoints =
-                service.ports.iter().flat_map(|port| port.endpoints.iter().chain(&port.unready));
+            let mut endpoints = service
+                .ports
+                .iter()
+                .flat_map(|port| port.endpoints.iter().chain(&port.unready));
             endpoints.any(|endpoint| pod.addresses.contains(&endpoint.ip()))
         });
-        let names = own.map(|service| self.named_waypoint(&service.waypoint_labels, &pod.namespace));
-        names.min_by_key(|name| (name.as_deref() == Some(NONE), name.is_none())).flatten()
+        let names =
+            own.map(|service| self.named_waypoint(&service.waypoint_labels, &pod.namespace));
+        names
+            .min_by_key(|name| (name.as_deref() == Some(NONE), name.is_none()))
+            .flatten()
     }
 
-    fn waypoint_of_namespace(&self, namespace: &Namespace, objects: &MeshObjects) -> Option<String> {
+    fn waypoint_of_namespace(
+        &self,
+        namespace: &Namespace,
+        objects: &MeshObjects,
+    ) -> Option<String> {
         self.named_waypoint(objects.namespaces.get(namespace)?, namespace)
     }
 
@@ -130,11 +156,18 @@ impl AmbientSettings {
     }
 
     fn selects(&self, pod: &MeshPod, objects: &MeshObjects) -> Option<bool> {
-        if [self.system.as_str(), self.nodes.as_str(), "kube-system"].contains(&pod.namespace.as_str()) {
+        if [self.system.as_str(), self.nodes.as_str(), "kube-system"]
+            .contains(&pod.namespace.as_str())
+        {
             return Some(false);
         }
         let of_namespace = || {
-            Some(is_requested(objects.namespaces.get(&pod.namespace)?, self.reads_istio_label) == Some(true))
+            Some(
+                is_requested(
+                    objects.namespaces.get(&pod.namespace)?,
+                    self.reads_istio_label,
+                ) == Some(true),
+            )
         };
         is_requested(&pod.labels, self.reads_istio_label).or_else(of_namespace)
     }

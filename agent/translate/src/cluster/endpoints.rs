@@ -35,7 +35,12 @@ impl<'a> EndpointFilter<'a> {
         root: &'a RootNamespaces,
     ) -> Self {
         let vips = vips.into_iter().map(|(id, vip)| (id, vip.addresses()));
-        Self { mesh, owners: AddressOwners::with_vips(mesh, vips), grants, root }
+        Self {
+            mesh,
+            owners: AddressOwners::with_vips(mesh, vips),
+            grants,
+            root,
+        }
     }
 
     /// The objects for proxies, with [`MeshObjects::ignored_endpoints`].
@@ -43,16 +48,22 @@ impl<'a> EndpointFilter<'a> {
         let mut mesh = self.mesh.clone();
         for (id, service) in &mut mesh.services {
             let ports = service.ports.iter().chain(&service.udp);
-            let addresses =
-                ports.flat_map(|port| port.endpoints.iter().chain(&port.unready)).map(SocketAddr::ip);
-            let ignored: BTreeSet<_> =
-                addresses.filter(|address| !self.allows(&id.namespace, *address)).collect();
-            let Some(first) = ignored.first() else { continue };
+            let addresses = ports
+                .flat_map(|port| port.endpoints.iter().chain(&port.unready))
+                .map(SocketAddr::ip);
+            let ignored: BTreeSet<_> = addresses
+                .filter(|address| !self.allows(&id.namespace, *address))
+                .collect();
+            let Some(first) = ignored.first() else {
+                continue;
+            };
             mesh.ignored_endpoints.insert(id.clone(), *first);
             let service = Arc::make_mut(service);
             for port in service.ports.iter_mut().chain(&mut service.udp) {
-                port.endpoints.retain(|endpoint| !ignored.contains(&endpoint.ip()));
-                port.unready.retain(|endpoint| !ignored.contains(&endpoint.ip()));
+                port.endpoints
+                    .retain(|endpoint| !ignored.contains(&endpoint.ip()));
+                port.unready
+                    .retain(|endpoint| !ignored.contains(&endpoint.ip()));
             }
         }
         mesh
@@ -64,14 +75,24 @@ impl<'a> EndpointFilter<'a> {
         for (id, slices) in &objects.slices {
             // Only the first address of an endpoint is used.
             let is_allowed = |endpoint: &Endpoint| {
-                let address = endpoint.addresses.first().and_then(|address| address.parse().ok());
+                let address = endpoint
+                    .addresses
+                    .first()
+                    .and_then(|address| address.parse().ok());
                 address.is_none_or(|address| self.allows(&id.namespace, address))
             };
-            if slices.values().flat_map(|slice| slice.endpoints.iter().flatten()).all(is_allowed) {
+            if slices
+                .values()
+                .flat_map(|slice| slice.endpoints.iter().flatten())
+                .all(is_allowed)
+            {
                 continue;
             }
             let mut slices = slices.as_ref().clone();
-            for endpoints in slices.values_mut().filter_map(|slice| Arc::make_mut(slice).endpoints.as_mut()) {
+            for endpoints in slices
+                .values_mut()
+                .filter_map(|slice| Arc::make_mut(slice).endpoints.as_mut())
+            {
                 endpoints.retain(is_allowed);
             }
             filtered.to_mut().slices.insert(id.clone(), slices.into());
@@ -80,14 +101,25 @@ impl<'a> EndpointFilter<'a> {
     }
 
     fn allows(&self, namespace: &Namespace, address: IpAddr) -> bool {
-        self.owners.claim_ip(namespace.as_str(), address, AddressUse::ServiceEndpoint).is_ok()
+        self.owners
+            .claim_ip(namespace.as_str(), address, AddressUse::ServiceEndpoint)
+            .is_ok()
             || self.root.contains(namespace.as_str())
-            || self.owners.workloads(address).any(|pod| self.is_granted(namespace, pod))
+            || self
+                .owners
+                .workloads(address)
+                .any(|pod| self.is_granted(namespace, pod))
     }
 
     fn is_granted(&self, namespace: &Namespace, pod: &ObjectKey) -> bool {
-        let first = ObjectKey { name: "".into(), ..pod.clone() };
-        let mut grants = self.grants.range(first..).take_while(|(key, _)| key.namespace == pod.namespace);
+        let first = ObjectKey {
+            name: "".into(),
+            ..pod.clone()
+        };
+        let mut grants = self
+            .grants
+            .range(first..)
+            .take_while(|(key, _)| key.namespace == pod.namespace);
         grants.any(|(_, grant)| grant.allows(("", "Service"), namespace, ("", "Pod"), &pod.name))
     }
 }
@@ -125,7 +157,13 @@ mod tests {
                 gateway: None,
                 network: None,
             };
-            (ObjectKey { namespace: namespace.into(), name: name.into() }, Arc::new(pod))
+            (
+                ObjectKey {
+                    namespace: namespace.into(),
+                    name: name.into(),
+                },
+                Arc::new(pod),
+            )
         };
         let pods = [
             pod("shop", "web", "10.1.0.1"),
@@ -133,14 +171,25 @@ mod tests {
             pod("team", "new", "10.1.0.3"),
             pod("web", "ended", "10.1.0.3"),
         ];
-        let mesh = MeshObjects { pods_without_sidecar: pods.into(), ..MeshObjects::default() };
+        let mesh = MeshObjects {
+            pods_without_sidecar: pods.into(),
+            ..MeshObjects::default()
+        };
         let spec = json!({
             "from": [{"group": "", "kind": "Service", "namespace": "team"}], "to": [{"group": "", "kind": "Pod", "name": "web"}],
         });
         let object = json!({"metadata": {"namespace": "shop", "name": "team"}, "spec": spec});
         let document = Document::from_value(&object).unwrap();
-        let grants = [(document.key().clone(), Arc::new(ReferenceGrant::decode(&document).unwrap()))].into();
-        let (import, vip, root) = (parse("shop/web"), VipRanges::DEFAULT.nth(0).unwrap(), parse("root"));
+        let grants = [(
+            document.key().clone(),
+            Arc::new(ReferenceGrant::decode(&document).unwrap()),
+        )]
+        .into();
+        let (import, vip, root) = (
+            parse("shop/web"),
+            VipRanges::DEFAULT.nth(0).unwrap(),
+            parse("root"),
+        );
         let filter = EndpointFilter::new(&mesh, [(&import, &vip)], &grants, &root);
         for (namespace, address, expected) in [
             ("team", "10.1.0.1", true),
@@ -153,7 +202,11 @@ mod tests {
             ("team", "192.0.2.1", true),
             ("team", &vip.v4.to_string(), false),
         ] {
-            assert_eq!(filter.allows(&parse(namespace), parse(address)), expected, "{namespace} {address}");
+            assert_eq!(
+                filter.allows(&parse(namespace), parse(address)),
+                expected,
+                "{namespace} {address}"
+            );
         }
     }
 }

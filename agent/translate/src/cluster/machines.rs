@@ -30,43 +30,64 @@ pub(super) fn as_pods(
     let mut by_address: BTreeMap<IpAddr, Vec<_>> = BTreeMap::new();
     for (key, entry) in entries {
         if let (Some(machine), Ok(address)) = (&entry.machine, entry.address.parse()) {
-            by_address.entry(address).or_default().push((key, entry, machine));
+            by_address
+                .entry(address)
+                .or_default()
+                .push((key, entry, machine));
         }
     }
     let imports = Imports::new();
     let owners = LazyCell::new(|| AddressOwners::new(objects, &imports));
-    let pods = by_address.into_iter().filter_map(|(address, mut machines)| {
-        machines.sort_by_key(|(_, entry, _)| &entry.created);
-        let &(key, entry, machine) = machines.first()?;
-        if machines.get(1).is_some_and(|(_, other, _)| other.created == entry.created) {
-            return None;
-        }
-        owners.claim(&key.namespace, &entry.address, AddressUse::Machine).ok()?;
-        let network = PodNetwork {
-            uid: machine.uid.clone(),
-            waits_for_rules: true,
-            condition: Some(machine.has_reported),
-            machine: Some(machine.clone()),
-            ..PodNetwork::default()
-        };
-        let pod = MeshPod {
-            namespace: key.namespace.parse().ok()?,
-            service_account: entry.service_account.clone()?,
-            addresses: vec![address],
-            labels: entry.labels.clone().into(),
-            workload: WorkloadInfo::new(entry.labels.get(GROUP_LABEL)?, &key.namespace, &entry.labels).into(),
-            inbound_ports: PortSet { by_default: false, exceptions: machine.ports.clone() },
-            node: None,
-            gateway: None,
-            network: Some(network.into()),
-        };
-        Some((pod_key(key), pod.into()))
-    });
+    let pods = by_address
+        .into_iter()
+        .filter_map(|(address, mut machines)| {
+            machines.sort_by_key(|(_, entry, _)| &entry.created);
+            let &(key, entry, machine) = machines.first()?;
+            if machines
+                .get(1)
+                .is_some_and(|(_, other, _)| other.created == entry.created)
+            {
+                return None;
+            }
+            owners
+                .claim(&key.namespace, &entry.address, AddressUse::Machine)
+                .ok()?;
+            let network = PodNetwork {
+                uid: machine.uid.clone(),
+                waits_for_rules: true,
+                condition: Some(machine.has_reported),
+                machine: Some(machine.clone()),
+                ..PodNetwork::default()
+            };
+            let pod = MeshPod {
+                namespace: key.namespace.parse().ok()?,
+                service_account: entry.service_account.clone()?,
+                addresses: vec![address],
+                labels: entry.labels.clone().into(),
+                workload: WorkloadInfo::new(
+                    entry.labels.get(GROUP_LABEL)?,
+                    &key.namespace,
+                    &entry.labels,
+                )
+                .into(),
+                inbound_ports: PortSet {
+                    by_default: false,
+                    exceptions: machine.ports.clone(),
+                },
+                node: None,
+                gateway: None,
+                network: Some(network.into()),
+            };
+            Some((pod_key(key), pod.into()))
+        });
     pods.collect()
 }
 
 fn pod_key(entry: &ObjectKey) -> ObjectKey {
-    ObjectKey { name: format!("{NAME_PREFIX}{}", entry.name).into(), ..entry.clone() }
+    ObjectKey {
+        name: format!("{NAME_PREFIX}{}", entry.name).into(),
+        ..entry.clone()
+    }
 }
 
 /// The EndpointSlice of a machine that has joined, if a Service of its namespace selects it. The mesh must have accepted its address:
@@ -79,9 +100,14 @@ pub fn endpoint_slice(
     is_ready: bool,
 ) -> Option<EndpointSlice> {
     let (name, spec) = (service.metadata.name.as_deref()?, service.spec.as_ref()?);
-    let machine = entry.machine.as_ref().filter(|machine| machine.has_reported)?;
+    let machine = entry
+        .machine
+        .as_ref()
+        .filter(|machine| machine.has_reported)?;
     let address = entry.address.parse().ok()?;
-    mesh.ambient.get(&pod_key(key)).filter(|pod| pod.addresses.contains(&address))?;
+    mesh.ambient
+        .get(&pod_key(key))
+        .filter(|pod| pod.addresses.contains(&address))?;
     spec.selector
         .as_ref()
         .filter(|selector| !selector.is_empty() && matches_labels(selector, &entry.labels))?;
@@ -95,10 +121,19 @@ pub fn endpoint_slice(
     let ready = Some(is_ready || spec.publish_not_ready_addresses == Some(true));
     let endpoint = Endpoint {
         addresses: vec![entry.address.clone()],
-        conditions: Some(EndpointConditions { ready, serving: Some(is_ready), terminating: Some(false) }),
+        conditions: Some(EndpointConditions {
+            ready,
+            serving: Some(is_ready),
+            terminating: Some(false),
+        }),
         ..Endpoint::default()
     };
-    let ports: Vec<_> = spec.ports.iter().flatten().filter_map(|port| endpoint_port(port, entry)).collect();
+    let ports: Vec<_> = spec
+        .ports
+        .iter()
+        .flatten()
+        .filter_map(|port| endpoint_port(port, entry))
+        .collect();
     (!ports.is_empty()).then(|| EndpointSlice {
         metadata: ObjectMeta {
             name: Some(format!("{name}.{}.machine", key.name)),
@@ -111,7 +146,12 @@ pub fn endpoint_slice(
             owner_references: Some(vec![owner]),
             ..ObjectMeta::default()
         },
-        address_type: if entry.address.contains(':') { "IPv6" } else { "IPv4" }.into(),
+        address_type: if entry.address.contains(':') {
+            "IPv6"
+        } else {
+            "IPv4"
+        }
+        .into(),
         endpoints: vec![endpoint].into(),
         ports: Some(ports),
     })
@@ -120,9 +160,16 @@ pub fn endpoint_slice(
 /// As in Istio, the name of the port has priority. A port that the entry lacks would have no mTLS and no policies, so it is omitted.
 fn endpoint_port(port: &ServicePort, entry: &WorkloadEntry) -> Option<EndpointPort> {
     let name = port.name.clone().unwrap_or_default();
-    let target = || match port.target_port.clone().unwrap_or(IntOrString::Int(port.port)) {
+    let target = || match port
+        .target_port
+        .clone()
+        .unwrap_or(IntOrString::Int(port.port))
+    {
         IntOrString::String(name) => entry.ports.get(&name),
-        IntOrString::Int(number) => entry.ports.values().find(|listed| i32::from(listed.get()) == number),
+        IntOrString::Int(number) => entry
+            .ports
+            .values()
+            .find(|listed| i32::from(listed.get()) == number),
     };
     Some(EndpointPort {
         port: Some(entry.ports.get(&name).or_else(target)?.get().into()),

@@ -36,7 +36,9 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
             { "addresses": ["10.1.0.3"], "conditions": { "ready": false } },
         ]),
     );
-    let service = MeshService::new(&service, vec!["10.96.0.1".parse().unwrap()], &slices).unwrap().unwrap();
+    let service = MeshService::new(&service, vec!["10.96.0.1".parse().unwrap()], &slices)
+        .unwrap()
+        .unwrap();
     let mut pod = pod();
     let ports_with = |pod: &MeshPod, policies: &Table<PeerAuthentication>| {
         let objects = MeshObjects {
@@ -46,7 +48,12 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
         };
         let root = "isthmus-system".parse().unwrap();
         let policies = PeerPolicies::new(policies, &root);
-        let all = workloads(&objects, &policies, &"east.lab".parse().unwrap(), &Workloads::default());
+        let all = workloads(
+            &objects,
+            &policies,
+            &"east.lab".parse().unwrap(),
+            &Workloads::default(),
+        );
         local_ports(&objects, &all, &"east".parse().unwrap())
     };
     let ports = ports_with(&pod, &Table::new());
@@ -54,10 +61,17 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
         let groups = &ports[&port.parse().unwrap()].priorities;
         let describe = |target: &Endpoint| match &target.via {
             Via::Plain => target.address.to_string(),
-            Via::Mtls { expect: ExpectedPeer::OneOf(ids), .. } => format!("{} as {ids:?}", target.address),
+            Via::Mtls {
+                expect: ExpectedPeer::OneOf(ids),
+                ..
+            } => format!("{} as {ids:?}", target.address),
             other @ Via::Mtls { .. } => format!("{other:?}"),
         };
-        groups.iter().flat_map(|group| &group.endpoints).map(describe).collect()
+        groups
+            .iter()
+            .flat_map(|group| &group.endpoints)
+            .map(describe)
+            .collect()
     };
     assert_eq!(ports.len(), 2, "only TCP");
     let expected = r#"10.1.0.2:8080 as {"spiffe://east.lab/ns/demo/sa/web"}"#;
@@ -65,37 +79,76 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
     assert_eq!(targets("demo/web:3306").len(), 2);
     let is_plain = |ports: &BTreeMap<ServicePortId, PortEndpoints>| {
         let groups = &ports[&"demo/web:80".parse().unwrap()].priorities;
-        groups.iter().flat_map(|group| &group.endpoints).all(|target| target.via == Via::Plain)
+        groups
+            .iter()
+            .flat_map(|group| &group.endpoints)
+            .all(|target| target.via == Via::Plain)
     };
     let disabled = [policy("demo/all", &[], Some(PeerMode::Disable), &[])].into();
     assert!(is_plain(&ports_with(&pod, &disabled)), "mTLS is disabled");
-    let except_one =
-        [policy("demo/web", &[("app", "web")], Some(PeerMode::Disable), &[(8080, PeerMode::Strict)])].into();
-    assert!(!is_plain(&ports_with(&pod, &except_one)), "this port requires mTLS");
+    let except_one = [policy(
+        "demo/web",
+        &[("app", "web")],
+        Some(PeerMode::Disable),
+        &[(8080, PeerMode::Strict)],
+    )]
+    .into();
+    assert!(
+        !is_plain(&ports_with(&pod, &except_one)),
+        "this port requires mTLS"
+    );
     pod.inbound_ports.exceptions.insert(8080);
-    assert!(is_plain(&ports_with(&pod, &Table::new())), "the sidecar does not see this port");
+    assert!(
+        is_plain(&ports_with(&pod, &Table::new())),
+        "the sidecar does not see this port"
+    );
 }
 
 #[test]
 fn clients_send_plaintext_to_the_own_ports_of_a_sidecar() {
-    let objects =
-        MeshObjects { pods: [(key("demo/web-1"), Arc::new(pod()))].into(), ..MeshObjects::default() };
+    let objects = MeshObjects {
+        pods: [(key("demo/web-1"), Arc::new(pod()))].into(),
+        ..MeshObjects::default()
+    };
     let (policies, root) = (Table::new(), "isthmus-system".parse().unwrap());
-    let (policies, domain) = (PeerPolicies::new(&policies, &root), "east.lab".parse().unwrap());
+    let (policies, domain) = (
+        PeerPolicies::new(&policies, &root),
+        "east.lab".parse().unwrap(),
+    );
     let workloads = workloads(&objects, &policies, &domain, &Workloads::default());
-    let uses_mtls = |port| workloads.get("demo/web-1").unwrap().mtls_identity(port).is_some();
-    assert_eq!([8080, 15_020, 15_021, 15_090].map(uses_mtls), [true, false, false, false]);
+    let uses_mtls = |port| {
+        workloads
+            .get("demo/web-1")
+            .unwrap()
+            .mtls_identity(port)
+            .is_some()
+    };
+    assert_eq!(
+        [8080, 15_020, 15_021, 15_090].map(uses_mtls),
+        [true, false, false, false]
+    );
 }
 
 #[test]
 fn kube_proxy_selects_the_endpoints_of_the_node() {
     let service = service(&json!({ "ports": [{ "port": 80 }], "internalTrafficPolicy": "Local" }));
-    let slices = slices(&json!([{ "port": 8080 }]), &json!([{ "addresses": ["10.1.0.1"] }]));
-    let service = MeshService::new(&service, vec!["10.96.0.1".parse().unwrap()], &slices).unwrap().unwrap();
+    let slices = slices(
+        &json!([{ "port": 8080 }]),
+        &json!([{ "addresses": ["10.1.0.1"] }]),
+    );
+    let service = MeshService::new(&service, vec!["10.96.0.1".parse().unwrap()], &slices)
+        .unwrap()
+        .unwrap();
     let services = [("demo/web".parse().unwrap(), Arc::new(service))].into();
-    let objects = MeshObjects { services, ..MeshObjects::default() };
+    let objects = MeshObjects {
+        services,
+        ..MeshObjects::default()
+    };
     let ports = ports_of(&objects);
-    let targets = ports.values().flat_map(|port| port.priorities.iter()).flat_map(|group| &group.endpoints);
+    let targets = ports
+        .values()
+        .flat_map(|port| port.priorities.iter())
+        .flat_map(|group| &group.endpoints);
     let addresses: Vec<String> = targets.map(|target| target.address.to_string()).collect();
     assert_eq!(addresses, ["10.96.0.1:80"]);
 }
@@ -124,9 +177,23 @@ fn policy(
     mode: Option<PeerMode>,
     ports: &[(u16, PeerMode)],
 ) -> (ObjectKey, Arc<PeerAuthentication>) {
-    let selector = selector.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    let ports = ports.iter().map(|(port, mode)| (*port, Some(*mode))).collect();
-    (key(name), Arc::new(PeerAuthentication { selector, mode, ports, created: String::new() }))
+    let selector = selector
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect();
+    let ports = ports
+        .iter()
+        .map(|(port, mode)| (*port, Some(*mode)))
+        .collect();
+    (
+        key(name),
+        Arc::new(PeerAuthentication {
+            selector,
+            mode,
+            ports,
+            created: String::new(),
+        }),
+    )
 }
 
 #[test]
@@ -135,7 +202,12 @@ fn smallest_scope_decides_about_mtls() {
     let root = "isthmus-system".parse().unwrap();
     let everywhere = policy("isthmus-system/default", &[], Some(Strict), &[]);
     let namespace = policy("demo/default", &[], Some(Permissive), &[]);
-    let ports = policy("demo/web", &[("app", "web")], None, &[(8080, Strict), (9090, Permissive)]);
+    let ports = policy(
+        "demo/web",
+        &[("app", "web")],
+        None,
+        &[(8080, Strict), (9090, Permissive)],
+    );
     let other_pods = policy("demo/a", &[("app", "other")], Some(Strict), &[]);
     let other_namespace = policy("prod/default", &[], Some(Permissive), &[]);
     let cases: [(Vec<_>, bool, &[u16]); 4] = [
@@ -146,10 +218,17 @@ fn smallest_scope_decides_about_mtls() {
     ];
     for (policies, by_default, exceptions) in cases {
         let table = policies.into_iter().collect();
-        let required =
-            PeerPolicies::new(&table, &root).required_by_labels(pod().namespace.as_str(), &pod().labels);
+        let required = PeerPolicies::new(&table, &root)
+            .required_by_labels(pod().namespace.as_str(), &pod().labels);
         let exceptions = exceptions.iter().copied().collect();
-        assert_eq!(required, PortSet { by_default, exceptions }, "{table:?}");
+        assert_eq!(
+            required,
+            PortSet {
+                by_default,
+                exceptions
+            },
+            "{table:?}"
+        );
     }
 }
 
@@ -160,9 +239,14 @@ fn gateways_use_headless_services_and_udp() {
     ] }));
     let ports = json!([{ "name": "http", "port": 8080 }, { "name": "dns", "port": 5353, "protocol": "UDP" }]);
     let slices = slices(&ports, &json!([{ "addresses": ["10.1.0.1"] }]));
-    let service = MeshService::new(&headless, Vec::new(), &slices).unwrap().unwrap();
+    let service = MeshService::new(&headless, Vec::new(), &slices)
+        .unwrap()
+        .unwrap();
     let services = [("demo/web".parse().unwrap(), Arc::new(service))].into();
-    let objects = MeshObjects { services, ..MeshObjects::default() };
+    let objects = MeshObjects {
+        services,
+        ..MeshObjects::default()
+    };
     let tcp = ports_of(&objects);
     let target = &tcp[&"demo/web:80".parse().unwrap()].priorities[0].endpoints[0];
     assert_eq!(target.address.to_string(), "10.1.0.1:8080");

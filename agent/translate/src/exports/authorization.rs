@@ -36,8 +36,12 @@ pub(super) fn add_gateway_access(
     }
     for (id, own) in &mut view.exports {
         // Gateways always decrypt datagrams.
-        let is_deciding =
-            !own.gateways_forward || own.export.ports.iter().any(|port| port.protocol == Protocol::Udp);
+        let is_deciding = !own.gateways_forward
+            || own
+                .export
+                .ports
+                .iter()
+                .any(|port| port.protocol == Protocol::Udp);
         let mut labels = selector(objects, &own.source).clone();
         labels.extend([export_label(&own.source)]);
         let local = candidates(policies.in_scope(&policies.rules, &id.namespace), &labels);
@@ -48,7 +52,11 @@ pub(super) fn add_gateway_access(
             .iter()
             .chain(&own.udp_backends)
             .filter_map(|backend| workloads.at(backend.address.ip()));
-        let attached = attached(policies, &own.source, &pods.clone().map(Arc::as_ref).collect::<Vec<_>>());
+        let attached = attached(
+            policies,
+            &own.source,
+            &pods.clone().map(Arc::as_ref).collect::<Vec<_>>(),
+        );
         let foreign: BTreeSet<_> = pods
             .filter(|pod| pod.namespace != id.namespace && !pod.is_machine())
             .map(|pod| (&pod.namespace, &pod.labels))
@@ -63,34 +71,50 @@ pub(super) fn add_gateway_access(
             continue;
         }
         let mut unchecked = BTreeSet::new();
-        let clients = own.export.ports.iter().map(|&ServicePort { port: number, .. }| {
-            let backends = own.backends.iter().chain(&own.udp_backends);
-            let of_port = backends.filter(|backend| backend.port == number);
-            let ports = of_port.map(|backend| backend.address.port()).collect();
-            let mut gateway = Gateway { ports, unchecked: &mut unchecked };
-            // Each group must allow a client.
-            let mut all = ClientRules::default();
-            let mut rules: Vec<_> = groups.iter().map(|candidates| gateway.rules(candidates)).collect();
-            // The conditions of an attached policy name the port of its Service. That of another Service is not known here.
-            if attached.iter().all(|candidate| candidate.is_certain) {
-                gateway.ports.clear();
-            }
-            gateway.ports.insert(number.get());
-            rules.push(gateway.rules(&attached));
-            for ClientRules { deny, allow } in rules {
-                all.deny.extend(deny);
-                all.allow.extend(allow);
-            }
-            (number, all)
-        });
+        let clients = own
+            .export
+            .ports
+            .iter()
+            .map(|&ServicePort { port: number, .. }| {
+                let backends = own.backends.iter().chain(&own.udp_backends);
+                let of_port = backends.filter(|backend| backend.port == number);
+                let ports = of_port.map(|backend| backend.address.port()).collect();
+                let mut gateway = Gateway {
+                    ports,
+                    unchecked: &mut unchecked,
+                };
+                // Each group must allow a client.
+                let mut all = ClientRules::default();
+                let mut rules: Vec<_> = groups
+                    .iter()
+                    .map(|candidates| gateway.rules(candidates))
+                    .collect();
+                // The conditions of an attached policy name the port of its Service. That of another Service is not known here.
+                if attached.iter().all(|candidate| candidate.is_certain) {
+                    gateway.ports.clear();
+                }
+                gateway.ports.insert(number.get());
+                rules.push(gateway.rules(&attached));
+                for ClientRules { deny, allow } in rules {
+                    all.deny.extend(deny);
+                    all.allow.extend(allow);
+                }
+                (number, all)
+            });
         let clients: BTreeMap<NonZeroU16, ClientRules> = clients.collect();
-        *own = Arc::new(LocalExport { clients, ..own.as_ref().clone() });
+        *own = Arc::new(LocalExport {
+            clients,
+            ..own.as_ref().clone()
+        });
         if is_deciding && !unchecked.is_empty() {
             let names = unchecked.into_iter().collect::<Vec<_>>().join(", ");
             let warning = format!(
                 "east-west gateways deny clients of other clusters because of AuthorizationPolicies that only a sidecar can check: {names}"
             );
-            super::warn(view.warnings.entry(own.source.clone()).or_default(), &warning);
+            super::warn(
+                view.warnings.entry(own.source.clone()).or_default(),
+                &warning,
+            );
         }
     }
 }
@@ -108,8 +132,11 @@ fn candidates<'a>(
     known: &BTreeMap<String, String>,
 ) -> Vec<Candidate<'a>> {
     let candidates = policies.filter_map(|(namespace, name, policy)| {
-        let Selection::Pods(selector) = &policy.selection else { return None };
-        let contradicts = |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);
+        let Selection::Pods(selector) = &policy.selection else {
+            return None;
+        };
+        let contradicts =
+            |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);
         let is_relevant = policy.can_deny();
         let is_certain = matches_labels(selector, known);
         // A policy for an ingress gateway in a root namespace would otherwise close the exports of all namespaces.
@@ -124,7 +151,11 @@ fn candidates<'a>(
 }
 
 /// The policies whose `targetRefs` name the Service, or another Service of its pods. Of those for their waypoints, only the ones that deny.
-fn attached<'a>(policies: &'a SecurityPolicies, id: &'a ServiceId, pods: &[&Workload]) -> Vec<Candidate<'a>> {
+fn attached<'a>(
+    policies: &'a SecurityPolicies,
+    id: &'a ServiceId,
+    pods: &[&Workload],
+) -> Vec<Candidate<'a>> {
     let mut found = Vec::new();
     for (namespace, name, policy) in policies.in_scope(&policies.rules, &id.namespace) {
         if policy.selection.labels().is_some() || !policy.can_deny() {
@@ -132,15 +163,26 @@ fn attached<'a>(policies: &'a SecurityPolicies, id: &'a ServiceId, pods: &[&Work
         }
         let is_named = |service: &ServiceId| {
             service.namespace.as_str() == namespace
-                && policy.selection.services().iter().any(|name| name == service.name.as_str())
+                && policy
+                    .selection
+                    .services()
+                    .iter()
+                    .any(|name| name == service.name.as_str())
         };
         let reaches = |pod: &&Workload| {
             pod.services.iter().any(|port| is_named(&port.service))
                 || (policy.action != PolicyAction::Allow
-                    && policy.selection.includes(PolicyTarget::Pod(Some(&pod.labels))) == Some(true))
+                    && policy
+                        .selection
+                        .includes(PolicyTarget::Pod(Some(&pod.labels)))
+                        == Some(true))
         };
         if is_named(id) || pods.iter().any(reaches) {
-            found.push(Candidate { name: format!("{namespace}/{name}"), policy, is_certain: is_named(id) });
+            found.push(Candidate {
+                name: format!("{namespace}/{name}"),
+                policy,
+                is_certain: is_named(id),
+            });
         }
     }
     found
@@ -158,9 +200,17 @@ impl Gateway<'_> {
     fn rules(&mut self, candidates: &[Candidate<'_>]) -> ClientRules {
         let (mut certain, mut others) = (None, Vec::new());
         let mut deny = Vec::new();
-        for Candidate { name, policy, is_certain } in candidates {
+        for Candidate {
+            name,
+            policy,
+            is_certain,
+        } in candidates
+        {
             let grants = policy.action == PolicyAction::Allow;
-            let rules = policy.rules.iter().flat_map(|rule| self.rule(rule, name, grants));
+            let rules = policy
+                .rules
+                .iter()
+                .flat_map(|rule| self.rule(rule, name, grants));
             let rules: Vec<ClientRule> = rules.collect();
             match (grants, is_certain) {
                 (false, _) => deny.extend(rules),
@@ -184,17 +234,30 @@ impl Gateway<'_> {
             return Vec::new();
         };
         from.resize(from.len().max(1), Vec::new());
-        let identity = |Condition { attribute, is_negated }: &Condition| {
-            let Attribute::Identity(clients) = attribute else { return None };
-            Some(ClientCondition { clients: clients.clone(), is_negated: *is_negated })
+        let identity = |Condition {
+                            attribute,
+                            is_negated,
+                        }: &Condition| {
+            let Attribute::Identity(clients) = attribute else {
+                return None;
+            };
+            Some(ClientCondition {
+                clients: clients.clone(),
+                is_negated: *is_negated,
+            })
         };
-        from.iter().map(|from| when.iter().chain(from).filter_map(identity).collect()).collect()
+        from.iter()
+            .map(|from| when.iter().chain(from).filter_map(identity).collect())
+            .collect()
     }
 
     /// The value of a condition; `None` for the identity, which the gateway evaluates for each connection.
     fn value(
         &mut self,
-        Condition { attribute, is_negated }: &Condition,
+        Condition {
+            attribute,
+            is_negated,
+        }: &Condition,
         policy: &str,
         grants: bool,
     ) -> Option<bool> {
@@ -202,7 +265,8 @@ impl Gateway<'_> {
             Attribute::Identity(_) => None,
             Attribute::Port(listed) => {
                 // Pods can have different ports.
-                let matches = |port: &u16| listed.iter().any(|listed| listed.get() == *port) != *is_negated;
+                let matches =
+                    |port: &u16| listed.iter().any(|listed| listed.get() == *port) != *is_negated;
                 Some(self.ports.iter().any(matches) && (!grants || self.ports.iter().all(matches)))
             }
             _ => {

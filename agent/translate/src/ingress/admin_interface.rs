@@ -20,7 +20,9 @@ pub(crate) fn exclude(mut backend: Backend) -> Option<Backend> {
         Discovery::OriginalDestination(port) if port.get() == ENVOY_ADMIN_PORT => return None,
         Discovery::Socket(_) => return None,
         Discovery::Static if backend.port.endpoints().any(is_admin) => {
-            backend.port.filter_map(|endpoint| (!is_admin(&endpoint)).then_some(endpoint));
+            backend
+                .port
+                .filter_map(|endpoint| (!is_admin(&endpoint)).then_some(endpoint));
         }
         Discovery::Static | Discovery::Dns { .. } | Discovery::OriginalDestination(_) => {}
     }

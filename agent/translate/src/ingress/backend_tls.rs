@@ -37,11 +37,20 @@ pub(super) struct PolicyResult {
 /// The ports of the services that policies are for.
 pub fn target_ports(objects: &LocalObjects, mesh: &MeshObjects) -> TargetPorts {
     let policies = objects.backend_tls_policies.iter();
-    let services =
-        policies.flat_map(|(key, policy)| policy.spec.target_refs.iter().filter_map(|to| service(key, to)));
+    let services = policies.flat_map(|(key, policy)| {
+        policy
+            .spec
+            .target_refs
+            .iter()
+            .filter_map(|to| service(key, to))
+    });
     let ports = |id: ServiceId| {
         let service = mesh.services.get(&id)?;
-        let ports = service.ports.iter().map(|port| (port.name.clone(), port.port)).collect();
+        let ports = service
+            .ports
+            .iter()
+            .map(|port| (port.name.clone(), port.port))
+            .collect();
         Some((id, ports))
     };
     services.filter_map(ports).collect()
@@ -49,7 +58,10 @@ pub fn target_ports(objects: &LocalObjects, mesh: &MeshObjects) -> TargetPorts {
 
 fn service(policy: &ObjectKey, target: &PolicyTarget) -> Option<ServiceId> {
     let is_service = (target.group.as_str(), target.kind.as_str()) == ("", "Service");
-    let key = ObjectKey { namespace: policy.namespace.clone(), name: target.name.as_str().into() };
+    let key = ObjectKey {
+        namespace: policy.namespace.clone(),
+        name: target.name.as_str().into(),
+    };
     if is_service { key.service_id() } else { None }
 }
 
@@ -62,10 +74,18 @@ impl BackendPolicies {
         let mut used: BTreeMap<(ServiceId, Option<&str>), Result<BackendTls, ()>> = BTreeMap::new();
         for (key, policy) in all {
             let BackendTlsPolicy { spec, .. } = policy.as_ref();
-            let (tls, refs) = tls(key, &spec.validation, Grants(&objects.reference_grants), contents);
+            let (tls, refs) = tls(
+                key,
+                &spec.validation,
+                Grants(&objects.reference_grants),
+                contents,
+            );
             let mut accepted = match &tls {
                 Some(_) => Ok(()),
-                None => Err(Cause::new("NoValidCACertificate", "no CA certificate is valid")),
+                None => Err(Cause::new(
+                    "NoValidCACertificate",
+                    "no CA certificate is valid",
+                )),
             };
             let mut services = BTreeSet::new();
             for target in &spec.target_refs {
@@ -74,7 +94,11 @@ impl BackendPolicies {
                     accepted = accepted.and_then(|()| Err(Cause::new("TargetNotFound", message)));
                     continue;
                 };
-                let mut names = ports.get(&id).into_iter().flatten().filter_map(|(name, _)| name.as_ref());
+                let mut names = ports
+                    .get(&id)
+                    .into_iter()
+                    .flatten()
+                    .filter_map(|(name, _)| name.as_ref());
                 if let Some(section) = target.section_name.as_deref()
                     && !names.any(|name| name.as_str() == section)
                 {
@@ -84,22 +108,35 @@ impl BackendPolicies {
                 match used.entry((id.clone(), target.section_name.as_deref())) {
                     Entry::Vacant(entry) => drop(entry.insert(tls.clone().ok_or(()))),
                     Entry::Occupied(_) => {
-                        let message = format!("an older policy is for the same ports of Service {id}");
+                        let message =
+                            format!("an older policy is for the same ports of Service {id}");
                         accepted = accepted.and_then(|()| Err(Cause::new("Conflicted", message)));
                     }
                 }
                 services.insert(id);
             }
-            policies.results.insert(key.clone(), PolicyResult { accepted, refs, services });
+            policies.results.insert(
+                key.clone(),
+                PolicyResult {
+                    accepted,
+                    refs,
+                    services,
+                },
+            );
         }
         for (service, ports) in ports {
             for (name, port) in ports {
-                let of_port =
-                    name.as_ref().and_then(|name| used.get(&(service.clone(), Some(name.as_str()))));
+                let of_port = name
+                    .as_ref()
+                    .and_then(|name| used.get(&(service.clone(), Some(name.as_str()))));
                 if let Some(tls) = of_port.or_else(|| used.get(&(service.clone(), None))) {
-                    policies
-                        .ports
-                        .insert(ServicePortId { service: service.clone(), port: *port }, tls.clone());
+                    policies.ports.insert(
+                        ServicePortId {
+                            service: service.clone(),
+                            port: *port,
+                        },
+                        tls.clone(),
+                    );
                 }
             }
         }
@@ -108,8 +145,13 @@ impl BackendPolicies {
 
     /// Whether the policy for a destination is invalid.
     pub(super) fn forbid(&self, to: &Destination) -> bool {
-        let (Some(port), Some(Domain::Cluster)) = (to.port, to.service.domain) else { return false };
-        let id = ServicePortId { service: to.service.id.clone(), port };
+        let (Some(port), Some(Domain::Cluster)) = (to.port, to.service.domain) else {
+            return false;
+        };
+        let id = ServicePortId {
+            service: to.service.id.clone(),
+            port,
+        };
         self.ports.get(&id).is_some_and(Result::is_err)
     }
 
@@ -118,10 +160,17 @@ impl BackendPolicies {
         &self,
         certificate: Option<&String>,
     ) -> BTreeMap<(Domain, ServicePortId), BackendTls> {
-        let valid = self.ports.iter().filter_map(|(id, tls)| Some((id, tls.as_ref().ok()?)));
-        let with_certificate =
-            |tls: &BackendTls| BackendTls { certificate: certificate.cloned(), ..tls.clone() };
-        valid.map(|(id, tls)| ((Domain::Cluster, id.clone()), with_certificate(tls))).collect()
+        let valid = self
+            .ports
+            .iter()
+            .filter_map(|(id, tls)| Some((id, tls.as_ref().ok()?)));
+        let with_certificate = |tls: &BackendTls| BackendTls {
+            certificate: certificate.cloned(),
+            ..tls.clone()
+        };
+        valid
+            .map(|(id, tls)| ((Domain::Cluster, id.clone()), with_certificate(tls)))
+            .collect()
     }
 }
 
@@ -135,7 +184,11 @@ fn tls(
     let tls = |authorities| BackendTls {
         hostname: validation.hostname.clone(),
         authorities,
-        names: validation.subject_alt_names.iter().map(SubjectName::from).collect(),
+        names: validation
+            .subject_alt_names
+            .iter()
+            .map(SubjectName::from)
+            .collect(),
         certificate: None,
     };
     match validation.well_known_ca_certificates.as_deref() {
@@ -146,8 +199,15 @@ fn tls(
         }
         None => {}
     }
-    let from = Referrer { kind: "BackendTLSPolicy", namespace: &key.namespace };
-    let reasons = Reasons { invalid: "InvalidCACertificateRef", invalid_kind: "InvalidKind" };
-    let (pem, result) = contents.authorities(grants, from, &validation.ca_certificate_refs, reasons);
+    let from = Referrer {
+        kind: "BackendTLSPolicy",
+        namespace: &key.namespace,
+    };
+    let reasons = Reasons {
+        invalid: "InvalidCACertificateRef",
+        invalid_kind: "InvalidKind",
+    };
+    let (pem, result) =
+        contents.authorities(grants, from, &validation.ca_certificate_refs, reasons);
     ((!pem.is_empty()).then(|| tls(Some(pem))), result)
 }

@@ -11,8 +11,8 @@ use agent_ir::{
 };
 use agent_objects::ObjectKey;
 use agent_policy::{
-    Call, Client, Connection, Decrypted, Destination, Domain, Ingress, Sent, Targets, TcpPort, TlsHost,
-    TrafficPolicy, Verdict,
+    Call, Client, Connection, Decrypted, Destination, Domain, Ingress, Sent, Targets, TcpPort,
+    TlsHost, TrafficPolicy, Verdict,
 };
 use federation_model::{AppProtocol, Namespace};
 
@@ -27,7 +27,10 @@ use crate::translator::Context;
 const DROP: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 
 pub(crate) fn class((key, gateway): (&ObjectKey, &PlannedGateway)) -> Option<WorkloadClass> {
-    Some(WorkloadClass::Ingress(key.namespace.parse().ok()?, gateway.target.clone()))
+    Some(WorkloadClass::Ingress(
+        key.namespace.parse().ok()?,
+        gateway.target.clone(),
+    ))
 }
 
 impl Context<'_> {
@@ -41,12 +44,23 @@ impl Context<'_> {
         let gateways = planned.gateways.iter().filter_map(|(key, planned)| {
             let class = class((key, planned))?;
             let namespace: Namespace = key.namespace.parse().ok()?;
-            let client = Client { namespace: Some(&namespace), labels: planned.target.labels() };
+            let client = Client {
+                namespace: Some(&namespace),
+                labels: planned.target.labels(),
+            };
             let mut listeners = Arc::clone(&planned.ingress);
             // Envoy cannot authorize datagrams, so a UDP port is open only if the policies allow all clients.
             for &port in planned.ingress.udp.keys() {
-                let call = Call { client: None, port, sent: Sent::Tcp, connection: Connection::default() };
-                if policies.get(&class).decide(&self.clusterset.trust.trust_domain, call).verdict
+                let call = Call {
+                    client: None,
+                    port,
+                    sent: Sent::Tcp,
+                    connection: Connection::default(),
+                };
+                if policies
+                    .get(&class)
+                    .decide(&self.clusterset.trust.trust_domain, call)
+                    .verdict
                     != Verdict::Allowed
                 {
                     Arc::make_mut(&mut listeners).udp.remove(&port);
@@ -57,7 +71,9 @@ impl Context<'_> {
                 _ => None,
             };
             if self.settings.semantics.is_istio()
-                && destinations(&listeners).into_iter().any(|(to, _)| ambiguous(to).is_some())
+                && destinations(&listeners)
+                    .into_iter()
+                    .any(|(to, _)| ambiguous(to).is_some())
             {
                 default_ports::complete(Arc::make_mut(&mut listeners), |to, port| {
                     ambiguous(to).is_some_and(|ports| ports.contains(&port))
@@ -68,11 +84,16 @@ impl Context<'_> {
                 GatewayMembers::Pods(_) => Caller::Gateway,
             };
             let resolve = |to, protocol| {
-                let origin =
-                    if protocol == RouteProtocol::Udp { Origin::IngressUdp } else { Origin::Ingress };
+                let origin = if protocol == RouteProtocol::Udp {
+                    Origin::IngressUdp
+                } else {
+                    Origin::Ingress
+                };
                 let id = self.catalog.resolve(to, origin).or_else(|reason| {
-                    let own =
-                        Destination { route_namespace: Some(namespace.clone()), ..Destination::clone(to) };
+                    let own = Destination {
+                        route_namespace: Some(namespace.clone()),
+                        ..Destination::clone(to)
+                    };
                     self.catalog.resolve(&own, origin).or(Err(reason))
                 })?;
                 let backend = match id.domain {
@@ -92,7 +113,10 @@ impl Context<'_> {
             let mut gateway = IngressGateway {
                 class,
                 is_waiting: planned.is_waiting
-                    || backends.values().flatten().any(|backend| backend.is_waiting()),
+                    || backends
+                        .values()
+                        .flatten()
+                        .any(|backend| backend.is_waiting()),
                 members: planned.members.clone(),
                 listeners,
                 backends,
@@ -104,7 +128,10 @@ impl Context<'_> {
                 .iter()
                 .map(|(port, to)| (*port, self.udp_split(&gateway, to)))
                 .collect();
-            Some((format!("{}/{}", key.namespace, planned.deployment), Arc::new(gateway)))
+            Some((
+                format!("{}/{}", key.namespace, planned.deployment),
+                Arc::new(gateway),
+            ))
         });
         gateways.collect()
     }
@@ -125,32 +152,52 @@ impl Context<'_> {
                 .udp
                 .iter()
                 .find(|port| port.port == id.port.port)?;
-            return Some(Backend::new(id, self.udp_endpoints(&port.endpoints), TrafficPolicy::default()));
+            return Some(Backend::new(
+                id,
+                self.udp_endpoints(&port.endpoints),
+                TrafficPolicy::default(),
+            ));
         }
         let tls = if protocol == RouteProtocol::Tls {
             None
         } else {
             listeners.backend_tls.get(&(id.domain, id.port.clone()))
         };
-        let mut backend = Backend { tls: tls.cloned(), ..self.backend(id, client, caller)? };
+        let mut backend = Backend {
+            tls: tls.cloned(),
+            ..self.backend(id, client, caller)?
+        };
         // Browsers use HTTP/2, but most services understand only HTTP/1.1.
         backend.port.app = match (protocol, backend.port.app) {
-            (RouteProtocol::Grpc, _) | (RouteProtocol::Http, AppProtocol::Http2) => AppProtocol::Http2,
+            (RouteProtocol::Grpc, _) | (RouteProtocol::Http, AppProtocol::Http2) => {
+                AppProtocol::Http2
+            }
             (RouteProtocol::Http, _) => AppProtocol::Http,
             _ => AppProtocol::Tcp,
         };
         if tls.is_some() {
             // The sidecar of an endpoint passes ordinary TLS through.
             backend.port.filter_map(|target| {
-                let has_sidecar = target.workload.as_ref().is_some_and(|pod| pod.mode.has_proxy());
-                Some(if has_sidecar { Endpoint { via: Via::Plain, ..target } } else { target })
+                let has_sidecar = target
+                    .workload
+                    .as_ref()
+                    .is_some_and(|pod| pod.mode.has_proxy());
+                Some(if has_sidecar {
+                    Endpoint {
+                        via: Via::Plain,
+                        ..target
+                    }
+                } else {
+                    target
+                })
             });
         }
         Some(backend)
     }
 
     fn udp_endpoints(&self, addresses: &BTreeSet<SocketAddr>) -> PortEndpoints {
-        let target = |&address| Endpoint::new(address, self.clusterset.trust.cluster.clone(), Via::Plain);
+        let target =
+            |&address| Endpoint::new(address, self.clusterset.trust.cluster.clone(), Via::Plain);
         PortEndpoints::new(AppProtocol::Tcp, addresses.iter().map(target).collect())
     }
 
@@ -161,14 +208,26 @@ impl Context<'_> {
                 .as_ref()
                 .and_then(|to| gateway.backend(to, RouteProtocol::Udp))
                 .map(|backend| &backend.port);
-            (port.filter(|port| !port.priorities.is_empty()).unwrap_or(&dropped).clone(), *weight)
+            (
+                port.filter(|port| !port.priorities.is_empty())
+                    .unwrap_or(&dropped)
+                    .clone(),
+                *weight,
+            )
         });
-        PortEndpoints { priorities: traffic_split(&destinations.collect::<Vec<_>>()), ..dropped }
+        PortEndpoints {
+            priorities: traffic_split(&destinations.collect::<Vec<_>>()),
+            ..dropped
+        }
     }
 }
 
 fn destinations(listeners: &Ingress) -> BTreeSet<(&Destination, RouteProtocol)> {
-    let mut streams: Vec<_> = listeners.udp.values().map(|targets| (targets, RouteProtocol::Udp)).collect();
+    let mut streams: Vec<_> = listeners
+        .udp
+        .values()
+        .map(|targets| (targets, RouteProtocol::Udp))
+        .collect();
     let mut http = Vec::new();
     for port in listeners.tcp.values() {
         match port {
@@ -176,19 +235,37 @@ fn destinations(listeners: &Ingress) -> BTreeSet<(&Destination, RouteProtocol)> 
             TcpPort::Tcp(targets) => streams.push((targets, RouteProtocol::Tcp)),
             TcpPort::Tls(hosts) => hosts.values().for_each(|host| match host {
                 TlsHost::Passthrough(targets) => streams.push((targets, RouteProtocol::Tls)),
-                TlsHost::Terminate { then: Decrypted::Tcp(targets), .. }
-                | TlsHost::Mesh(Decrypted::Tcp(targets)) => streams.push((targets, RouteProtocol::Tcp)),
-                TlsHost::Terminate { then: Decrypted::Http(hosts), .. }
+                TlsHost::Terminate {
+                    then: Decrypted::Tcp(targets),
+                    ..
+                }
+                | TlsHost::Mesh(Decrypted::Tcp(targets)) => {
+                    streams.push((targets, RouteProtocol::Tcp))
+                }
+                TlsHost::Terminate {
+                    then: Decrypted::Http(hosts),
+                    ..
+                }
                 | TlsHost::Mesh(Decrypted::Http(hosts)) => http.push(hosts),
             }),
         }
     }
     let streams = streams.into_iter().flat_map(|(targets, protocol)| {
-        targets.iter().filter_map(move |(to, _)| Some((to.as_ref()?, protocol)))
+        targets
+            .iter()
+            .filter_map(move |(to, _)| Some((to.as_ref()?, protocol)))
     });
-    let routes = http.into_iter().flat_map(BTreeMap::values).flat_map(|routes| &routes.0);
+    let routes = http
+        .into_iter()
+        .flat_map(BTreeMap::values)
+        .flat_map(|routes| &routes.0);
     routes
-        .flat_map(|route| route.action.destinations().map(|to| (to, route.kind.into())))
+        .flat_map(|route| {
+            route
+                .action
+                .destinations()
+                .map(|to| (to, route.kind.into()))
+        })
         .chain(streams)
         .collect()
 }

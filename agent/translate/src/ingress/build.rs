@@ -7,7 +7,8 @@ use std::sync::Arc;
 use agent_objects::listener::ListenerTlsMode;
 use agent_objects::{Gateway, ObjectKey};
 use agent_policy::{
-    Certificate, Decrypted, Destination, Hostname, Ingress, Source, Targets, TcpPort, TlsHost, TlsOptions,
+    Certificate, Decrypted, Destination, Hostname, Ingress, Source, Targets, TcpPort, TlsHost,
+    TlsOptions,
 };
 
 use super::IngressPlanner;
@@ -26,11 +27,22 @@ impl<'a> IngressPlanner<'a> {
         &self,
         (key, gateway): (&ObjectKey, &Gateway),
     ) -> (Option<NamedCertificate>, Result<(), Cause>) {
-        let Some(reference) = &gateway.spec.tls.backend.client_certificate_ref else { return (None, Ok(())) };
-        let from = Referrer { kind: "Gateway", namespace: &key.namespace };
+        let Some(reference) = &gateway.spec.tls.backend.client_certificate_ref else {
+            return (None, Ok(()));
+        };
+        let from = Referrer {
+            kind: "Gateway",
+            namespace: &key.namespace,
+        };
         let invalid = "InvalidClientCertificateRef";
-        let reasons = Reasons { invalid, invalid_kind: invalid };
-        match self.contents.certificate(self.grants, from, reference, reasons) {
+        let reasons = Reasons {
+            invalid,
+            invalid_kind: invalid,
+        };
+        match self
+            .contents
+            .certificate(self.grants, from, reference, reasons)
+        {
             Ok(certificate) => (Some(certificate), Ok(())),
             Err(cause) => (None, Err(cause)),
         }
@@ -44,12 +56,20 @@ impl<'a> IngressPlanner<'a> {
     ) -> Ingress {
         let mut ports: BTreeMap<(bool, NonZeroU16), Vec<&PlannedListener<'_>>> = BTreeMap::new();
         let name = certificate.as_ref().map(|(name, _)| name);
-        let mut ingress = Ingress { backend_tls: self.backends.settings(name), ..Ingress::default() };
+        let mut ingress = Ingress {
+            backend_tls: self.backends.settings(name),
+            ..Ingress::default()
+        };
         ingress.certificates.extend(certificate);
         for listener in listeners.iter().filter(|listener| listener.is_programmed()) {
             let is_udp = listener.protocol == Some(ListenerProtocol::Udp);
-            ports.entry((is_udp, listener.listener.port)).or_default().push(listener);
-            ingress.certificates.extend(listener.certificates.iter().cloned());
+            ports
+                .entry((is_udp, listener.listener.port))
+                .or_default()
+                .push(listener);
+            ingress
+                .certificates
+                .extend(listener.certificates.iter().cloned());
         }
         for ((is_udp, port), listeners) in ports {
             if is_udp {
@@ -63,11 +83,17 @@ impl<'a> IngressPlanner<'a> {
 
     fn tcp_port(&self, listeners: &[&PlannedListener<'a>]) -> TcpPort {
         match listeners.first().and_then(|listener| listener.protocol) {
-            Some(ListenerProtocol::Http) => {
-                TcpPort::Http(listeners.iter().flat_map(|listener| self.hosts(listener, listeners)).collect())
-            }
+            Some(ListenerProtocol::Http) => TcpPort::Http(
+                listeners
+                    .iter()
+                    .flat_map(|listener| self.hosts(listener, listeners))
+                    .collect(),
+            ),
             Some(ListenerProtocol::Https | ListenerProtocol::Tls(_)) => TcpPort::Tls(
-                listeners.iter().flat_map(|listener| self.tls_hosts(listener, listeners)).collect(),
+                listeners
+                    .iter()
+                    .flat_map(|listener| self.tls_hosts(listener, listeners))
+                    .collect(),
             ),
             _ => TcpPort::Tcp(self.oldest(listeners)),
         }
@@ -82,7 +108,11 @@ impl<'a> IngressPlanner<'a> {
             true => TlsHost::Mesh(then),
             false => TlsHost::Terminate {
                 source: Source::new(listener.owner.0, listener.owner.1),
-                certificates: listener.certificates.iter().map(|(name, _)| name.clone()).collect(),
+                certificates: listener
+                    .certificates
+                    .iter()
+                    .map(|(name, _)| name.clone())
+                    .collect(),
                 clients: listener.clients.clone(),
                 options: TlsOptions::default(),
                 then,
@@ -94,12 +124,19 @@ impl<'a> IngressPlanner<'a> {
         }
         let mut hosts = BTreeMap::new();
         for Attached { route, hostnames } in &listener.routes {
-            for host in hostnames.iter().filter(|host| super::hosts::is_own(listener, listeners, host)) {
+            for host in hostnames
+                .iter()
+                .filter(|host| super::hosts::is_own(listener, listeners, host))
+            {
                 let to = || self.targets(route);
-                hosts.entry(host.clone()).or_insert_with(|| match listener.protocol {
-                    Some(ListenerProtocol::Tls(ListenerTlsMode::Passthrough)) => TlsHost::Passthrough(to()),
-                    _ => terminate(Decrypted::Tcp(to())),
-                });
+                hosts
+                    .entry(host.clone())
+                    .or_insert_with(|| match listener.protocol {
+                        Some(ListenerProtocol::Tls(ListenerTlsMode::Passthrough)) => {
+                            TlsHost::Passthrough(to())
+                        }
+                        _ => terminate(Decrypted::Tcp(to())),
+                    });
             }
         }
         hosts
@@ -108,14 +145,23 @@ impl<'a> IngressPlanner<'a> {
     /// The destinations of the oldest route. Routes for TCP and UDP cannot share a port.
     fn oldest(&self, listeners: &[&PlannedListener<'a>]) -> Targets {
         let mut routes = listeners.iter().flat_map(|listener| &listener.routes);
-        routes.next().map(|attached| self.targets(&attached.route)).unwrap_or_default()
+        routes
+            .next()
+            .map(|attached| self.targets(&attached.route))
+            .unwrap_or_default()
     }
 
     fn targets(&self, route: &GatewayRoute<'_>) -> Targets {
-        let Rules::Stream(rules) = &route.rules else { return Targets::new() };
+        let Rules::Stream(rules) = &route.rules else {
+            return Targets::new();
+        };
         let from = referrer(route);
         let allow = |to: &Destination| self.can_use(from, to);
-        rules.to.iter().map(|(to, weight)| (to.clone().filter(allow), *weight)).collect()
+        rules
+            .to
+            .iter()
+            .map(|(to, weight)| (to.clone().filter(allow), *weight))
+            .collect()
     }
 
     /// Whether a route can send requests to a service.
@@ -137,11 +183,18 @@ impl<'a> IngressPlanner<'a> {
 pub(super) fn destinations<'r>(rules: &Rules<'r>) -> BTreeSet<&'r Destination> {
     match rules {
         Rules::Stream(rules) => rules.to.iter().filter_map(|(to, _)| to.as_ref()).collect(),
-        Rules::Http(_, rules) => rules.rules.iter().flat_map(|rule| rule.action.destinations()).collect(),
+        Rules::Http(_, rules) => rules
+            .rules
+            .iter()
+            .flat_map(|rule| rule.action.destinations())
+            .collect(),
     }
 }
 
 pub(super) fn referrer<'r>(route: &'r GatewayRoute<'_>) -> Referrer<'r> {
     let (resource, key) = &route.key;
-    Referrer { kind: resource.kind, namespace: &key.namespace }
+    Referrer {
+        kind: resource.kind,
+        namespace: &key.namespace,
+    }
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use agent_inject::gateway::Parameters;
 use agent_objects::listener::{Listener, ObjectRef, TerminateMode};
-use agent_objects::{BackendTlsPolicy, Gateway, Kind, ListenerSet, LocalObjects, ObjectKey, Resource};
+use agent_objects::{
+    BackendTlsPolicy, Gateway, Kind, ListenerSet, LocalObjects, ObjectKey, Resource,
+};
 
 use super::deployment::parameters_ref;
 use super::grants::{Grants, Referrer};
@@ -59,39 +61,88 @@ pub(super) fn references(objects: &LocalObjects) -> ResourceReferences {
     let grants = Grants(&objects.reference_grants);
     let mut all = ResourceReferences::new();
     let mut add = |resource: &'static Resource, key: &ObjectKey, references: Vec<Reference>| {
-        all.extend(references.into_iter().map(|reference| ((resource, key.clone()), reference)));
+        all.extend(
+            references
+                .into_iter()
+                .map(|reference| ((resource, key.clone()), reference)),
+        );
     };
     let certificate = |from: Referrer<'_>, one: &ObjectRef| {
-        locate(grants, from, one, "Secret").ok().map(Reference::Certificate)
+        locate(grants, from, one, "Secret")
+            .ok()
+            .map(Reference::Certificate)
     };
     let authorities = |from: Referrer<'_>, one: &ObjectRef| {
-        locate(grants, from, one, "ConfigMap").ok().map(Reference::Authorities)
+        locate(grants, from, one, "ConfigMap")
+            .ok()
+            .map(Reference::Authorities)
     };
     let of_listeners = |from: Referrer<'_>, listeners: &[Listener]| -> Vec<Reference> {
-        let tls = listeners.iter().filter_map(|listener| listener.tls.as_ref());
-        let certificates = tls.flat_map(|tls| &tls.certificate_refs).filter_map(|one| certificate(from, one));
-        let of_clients = listeners.iter().flat_map(|listener| client_ca_secrets(grants, from, listener));
-        certificates.chain(of_clients.map(Reference::SecretAuthorities)).collect()
+        let tls = listeners
+            .iter()
+            .filter_map(|listener| listener.tls.as_ref());
+        let certificates = tls
+            .flat_map(|tls| &tls.certificate_refs)
+            .filter_map(|one| certificate(from, one));
+        let of_clients = listeners
+            .iter()
+            .flat_map(|listener| client_ca_secrets(grants, from, listener));
+        certificates
+            .chain(of_clients.map(Reference::SecretAuthorities))
+            .collect()
     };
     if owned_gateways(objects).next().is_none() {
         return ResourceReferences::new();
     }
     for (key, gateway) in owned_gateways(objects) {
-        let (from, tls) = (Referrer { kind: "Gateway", namespace: &key.namespace }, &gateway.spec.tls);
+        let (from, tls) = (
+            Referrer {
+                kind: "Gateway",
+                namespace: &key.namespace,
+            },
+            &gateway.spec.tls,
+        );
         let mut own = of_listeners(from, &gateway.spec.listeners);
-        own.extend(parameters_ref(key, gateway).and_then(Result::ok).map(Reference::Parameters));
-        own.extend(tls.backend.client_certificate_ref.iter().filter_map(|one| certificate(from, one)));
-        let of_clients = tls.frontend.validations().flat_map(|validation| &validation.ca_certificate_refs);
+        own.extend(
+            parameters_ref(key, gateway)
+                .and_then(Result::ok)
+                .map(Reference::Parameters),
+        );
+        own.extend(
+            tls.backend
+                .client_certificate_ref
+                .iter()
+                .filter_map(|one| certificate(from, one)),
+        );
+        let of_clients = tls
+            .frontend
+            .validations()
+            .flat_map(|validation| &validation.ca_certificate_refs);
         own.extend(of_clients.filter_map(|one| authorities(from, one)));
         add(&Gateway::RESOURCE, key, own);
     }
     for (key, set) in &objects.listener_sets {
-        let from = Referrer { kind: "ListenerSet", namespace: &key.namespace };
-        add(&ListenerSet::RESOURCE, key, of_listeners(from, &set.spec.listeners));
+        let from = Referrer {
+            kind: "ListenerSet",
+            namespace: &key.namespace,
+        };
+        add(
+            &ListenerSet::RESOURCE,
+            key,
+            of_listeners(from, &set.spec.listeners),
+        );
     }
     for (key, policy) in &objects.backend_tls_policies {
-        let from = Referrer { kind: "BackendTLSPolicy", namespace: &key.namespace };
-        let own = policy.spec.validation.ca_certificate_refs.iter().filter_map(|one| authorities(from, one));
+        let from = Referrer {
+            kind: "BackendTLSPolicy",
+            namespace: &key.namespace,
+        };
+        let own = policy
+            .spec
+            .validation
+            .ca_certificate_refs
+            .iter()
+            .filter_map(|one| authorities(from, one));
         add(&BackendTlsPolicy::RESOURCE, key, own.collect());
     }
     all
@@ -112,12 +163,20 @@ pub(super) fn client_ca_secrets(
         .and_then(|one| locate(grants, from, one, "Secret").ok())
         .into_iter()
         .flat_map(|key| authority_secrets(&key));
-    secrets.filter(|key| may_use_secret(SecretUser::GatewayApi { from, grants }, key)).collect()
+    secrets
+        .filter(|key| may_use_secret(SecretUser::GatewayApi { from, grants }, key))
+        .collect()
 }
 
 /// In Istio, CA certificates can have a Secret of their own, which takes precedence.
 pub(crate) fn authority_secrets(key: &ObjectKey) -> [ObjectKey; 2] {
-    [ObjectKey { name: format!("{}-cacert", key.name).into(), ..key.clone() }, key.clone()]
+    [
+        ObjectKey {
+            name: format!("{}-cacert", key.name).into(),
+            ..key.clone()
+        },
+        key.clone(),
+    ]
 }
 
 /// The key of a referenced object, or what is wrong with the reference.
@@ -130,13 +189,23 @@ fn locate(
     if (reference.group.as_str(), reference.kind.as_str()) != ("", kind) {
         return Err(WrongRef::Kind);
     }
-    let namespace = reference.namespace.as_ref().map_or(from.namespace, |namespace| namespace.as_str());
-    let key = ObjectKey { namespace: namespace.into(), name: reference.name.as_str().into() };
+    let namespace = reference
+        .namespace
+        .as_ref()
+        .map_or(from.namespace, |namespace| namespace.as_str());
+    let key = ObjectKey {
+        namespace: namespace.into(),
+        name: reference.name.as_str().into(),
+    };
     let is_permitted = match kind {
         "Secret" => may_use_secret(SecretUser::GatewayApi { from, grants }, &key),
         _ => grants.allow(from, ("", kind), namespace, &reference.name),
     };
-    if is_permitted { Ok(key) } else { Err(WrongRef::NotPermitted) }
+    if is_permitted {
+        Ok(key)
+    } else {
+        Err(WrongRef::NotPermitted)
+    }
 }
 
 enum WrongRef {
@@ -148,11 +217,17 @@ impl WrongRef {
     fn cause(&self, reference: &ObjectRef, kind: &str, reasons: Reasons) -> Cause {
         match self {
             Self::Kind => {
-                let message = format!("{} {}: only a {kind} is supported", reference.kind, reference.name);
+                let message = format!(
+                    "{} {}: only a {kind} is supported",
+                    reference.kind, reference.name
+                );
                 Cause::new(reasons.invalid_kind, message)
             }
             Self::NotPermitted => {
-                let message = format!("no ReferenceGrant allows the reference to {kind} {}", reference.name);
+                let message = format!(
+                    "no ReferenceGrant allows the reference to {kind} {}",
+                    reference.name
+                );
                 Cause::new("RefNotPermitted", message)
             }
         }
@@ -182,7 +257,10 @@ impl Contents {
         let key = key.map_err(|wrong| wrong.cause(reference, "Secret", reasons))?;
         match content(&self.certificates, &key) {
             Ok(certificate) => Ok((key.to_string(), certificate)),
-            Err(message) => Err(Cause::new(reasons.invalid, format!("Secret {key} {message}"))),
+            Err(message) => Err(Cause::new(
+                reasons.invalid,
+                format!("Secret {key} {message}"),
+            )),
         }
     }
 
@@ -200,7 +278,9 @@ impl Contents {
                 .map_err(|wrong| wrong.cause(reference, "ConfigMap", reasons))
                 .and_then(|key| {
                     let found = content(&self.authorities, &key);
-                    found.map_err(|message| Cause::new(reasons.invalid, format!("ConfigMap {key} {message}")))
+                    found.map_err(|message| {
+                        Cause::new(reasons.invalid, format!("ConfigMap {key} {message}"))
+                    })
                 });
             match found {
                 Ok(found) => pem = pem + found.trim_end() + "\n",
@@ -216,7 +296,10 @@ pub(super) fn content<T: Clone>(
     contents: &BTreeMap<ObjectKey, Result<T, String>>,
     key: &ObjectKey,
 ) -> Result<T, String> {
-    contents.get(key).cloned().unwrap_or_else(|| Err("has not been read yet".to_owned()))
+    contents
+        .get(key)
+        .cloned()
+        .unwrap_or_else(|| Err("has not been read yet".to_owned()))
 }
 
 /// The first valid content, or what is wrong with all. No Secret replaces a preferred one that is only unread.

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use agent_inject::bootstrap::READY_PORT;
-use agent_inject::gateway::{DeclaredPort, Exposure, GatewayPods, Parameters, ServiceType, resource_name};
+use agent_inject::gateway::{
+    DeclaredPort, Exposure, GatewayPods, Parameters, ServiceType, resource_name,
+};
 use agent_inject::istio::{ProxyConfig, Topology};
 use agent_ir::GatewayMembers;
 use agent_objects::gateway::Infrastructure;
@@ -39,7 +41,10 @@ impl PlannedGateway {
     /// A gateway without listeners, whose objects the agent creates.
     pub(super) fn managed(pods: GatewayPods, target: GatewayTarget) -> Self {
         let members = GatewayMembers::Account(format!("{}/{}", pods.namespace, pods.account));
-        Self { pods: Some(pods.clone()), ..Self::new(pods.deployment, members, target) }
+        Self {
+            pods: Some(pods.clone()),
+            ..Self::new(pods.deployment, members, target)
+        }
     }
 
     pub(super) fn new(deployment: String, members: GatewayMembers, target: GatewayTarget) -> Self {
@@ -59,9 +64,14 @@ impl PlannedGateway {
     pub(super) fn with(mut self, ingress: Ingress) -> Self {
         if let Some(pods) = &mut self.pods {
             let tcp = ingress.tcp.keys().map(|port| (*port, false));
-            pods.ports = tcp.chain(ingress.udp.keys().map(|port| (*port, true))).collect();
+            pods.ports = tcp
+                .chain(ingress.udp.keys().map(|port| (*port, true)))
+                .collect();
         }
-        Self { ingress: ingress.into(), ..self }
+        Self {
+            ingress: ingress.into(),
+            ..self
+        }
     }
 }
 
@@ -79,10 +89,19 @@ pub(super) fn pods(key: &ObjectKey, deployment: String, exposure: &Exposure) -> 
 }
 
 /// The settings of one gateway, or else those of all.
-pub(super) fn topology(own: Topology, Exposure { topology: all, .. }: &Exposure) -> GatewayTopology {
+pub(super) fn topology(
+    own: Topology,
+    Exposure { topology: all, .. }: &Exposure,
+) -> GatewayTopology {
     GatewayTopology {
-        trusted_proxies: own.trusted_proxies.or(all.trusted_proxies).unwrap_or_default(),
-        proxy_protocol: own.proxy_protocol.or(all.proxy_protocol).unwrap_or_default(),
+        trusted_proxies: own
+            .trusted_proxies
+            .or(all.trusted_proxies)
+            .unwrap_or_default(),
+        proxy_protocol: own
+            .proxy_protocol
+            .or(all.proxy_protocol)
+            .unwrap_or_default(),
     }
 }
 
@@ -92,13 +111,18 @@ pub(super) fn of_gateway(
     contents: &Contents,
     exposure: &Exposure,
 ) -> (GatewayPods, GatewayTopology, Result<(), Cause>) {
-    let Infrastructure { mut labels, mut annotations, .. } = gateway.spec.infrastructure.clone();
+    let Infrastructure {
+        mut labels,
+        mut annotations,
+        ..
+    } = gateway.spec.infrastructure.clone();
     let mut name = resource_name(&key.name);
     if exposure.istio_class && gateway.spec.gateway_class_name == "istio" {
         name = resource_name(&format!("app={}-istio", key.name));
-        for (own, default) in
-            [(&mut labels, &gateway.metadata.labels), (&mut annotations, &gateway.metadata.annotations)]
-        {
+        for (own, default) in [
+            (&mut labels, &gateway.metadata.labels),
+            (&mut annotations, &gateway.metadata.annotations),
+        ] {
             if own.is_empty() {
                 own.clone_from(default);
             }
@@ -112,11 +136,15 @@ pub(super) fn of_gateway(
         .or_else(|| read.as_ref().err())
         .map(|message| Cause::new("InvalidParameters", message));
     let mut parameters = read.unwrap_or_default();
-    parameters.service_type = parameters
-        .service_type
-        .or_else(|| (gateway.is_internal || super::is_waypoint(gateway)).then_some(ServiceType::ClusterIP));
+    parameters.service_type = parameters.service_type.or_else(|| {
+        (gateway.is_internal || super::is_waypoint(gateway)).then_some(ServiceType::ClusterIP)
+    });
     if let [address] = gateway.spec.addresses.as_slice() {
-        parameters.address = address.value.as_ref().and_then(|text| text.parse().ok()).or(parameters.address);
+        parameters.address = address
+            .value
+            .as_ref()
+            .and_then(|text| text.parse().ok())
+            .or(parameters.address);
     }
     let pods = GatewayPods {
         uid: Some(gateway.state.uid.clone()),
@@ -125,7 +153,11 @@ pub(super) fn of_gateway(
         parameters,
         ..pods(key, name, exposure)
     };
-    (pods, topology(config.unwrap_or_default().topology, exposure), error.map_or(Ok(()), Err))
+    (
+        pods,
+        topology(config.unwrap_or_default().topology, exposure),
+        error.map_or(Ok(()), Err),
+    )
 }
 
 /// The ports of the Service that Istio creates for a Gateway: one for health checks, and those of the listeners with their names.
@@ -135,27 +167,48 @@ pub(super) fn ports_of_istio(gateway: &Gateway) -> Vec<DeclaredPort> {
         app_protocol: Some(protocol.to_ascii_lowercase()),
         ..DeclaredPort::new(port)
     };
-    let status = READY_PORT.try_into().ok().map(|port| named(port, "status-port", "TCP"));
+    let status = READY_PORT
+        .try_into()
+        .ok()
+        .map(|port| named(port, "status-port", "TCP"));
     let mut used = BTreeSet::from(ENVOY_PORTS);
     let listeners = gateway.spec.listeners.iter().filter(|listener| {
         ["HTTP", "HTTPS", "TLS", "TCP"].contains(&listener.protocol.as_str())
             && used.insert(listener.port.get())
     });
-    status.into_iter().chain(listeners.map(|it| named(it.port, &it.name, &it.protocol))).collect()
+    status
+        .into_iter()
+        .chain(listeners.map(|it| named(it.port, &it.name, &it.protocol)))
+        .collect()
 }
 
 /// The ConfigMap that `parametersRef` names, or the error for another kind.
-pub(super) fn parameters_ref(key: &ObjectKey, gateway: &Gateway) -> Option<Result<ObjectKey, String>> {
+pub(super) fn parameters_ref(
+    key: &ObjectKey,
+    gateway: &Gateway,
+) -> Option<Result<ObjectKey, String>> {
     let reference = gateway.spec.infrastructure.parameters_ref.as_ref()?;
-    let is_name = reference.name.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
+    let is_name = reference
+        .name
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
     Some(match (reference.group.as_str(), reference.kind.as_str()) {
-        ("", "ConfigMap") if is_name => Ok(ObjectKey { name: reference.name.as_str().into(), ..key.clone() }),
+        ("", "ConfigMap") if is_name => Ok(ObjectKey {
+            name: reference.name.as_str().into(),
+            ..key.clone()
+        }),
         _ => Err("infrastructure.parametersRef must name a ConfigMap".to_owned()),
     })
 }
 
-fn read_parameters(key: &ObjectKey, gateway: &Gateway, contents: &Contents) -> Result<Parameters, String> {
-    let Some(key) = parameters_ref(key, gateway).transpose()? else { return Ok(Parameters::default()) };
+fn read_parameters(
+    key: &ObjectKey,
+    gateway: &Gateway,
+    contents: &Contents,
+) -> Result<Parameters, String> {
+    let Some(key) = parameters_ref(key, gateway).transpose()? else {
+        return Ok(Parameters::default());
+    };
     let read = content(&contents.parameters, &key);
     read.map_err(|message| format!("ConfigMap {key} {message}"))
 }

@@ -60,7 +60,9 @@ struct ClaimedHost {
 
 impl GlobalHostSettings {
     fn allows(&self, namespace: &str) -> bool {
-        self.namespaces.as_ref().is_none_or(|all| all.iter().any(|it| it.as_str() == namespace))
+        self.namespaces
+            .as_ref()
+            .is_none_or(|all| all.iter().any(|it| it.as_str() == namespace))
     }
 }
 
@@ -77,7 +79,11 @@ impl GlobalGateway {
             Ok(true) => Err("this namespace may not publish global hosts; ask an operator to add it to the chart value globalDns.namespaces".to_owned()),
             Err(message) => Err(message),
         };
-        let requested = gateway.spec.addresses.iter().filter_map(|it| it.value.as_ref()?.parse().ok());
+        let requested = gateway
+            .spec
+            .addresses
+            .iter()
+            .filter_map(|it| it.value.as_ref()?.parse().ok());
         let mut global = Self {
             key: key.clone(),
             created: gateway.state.created.clone(),
@@ -103,8 +109,10 @@ impl GlobalGateway {
             None => EnvoyState::from_status(&gateway.state.status).addresses,
         };
         if self.fixed_envoys.as_ref().is_some_and(Vec::is_empty) {
-            self.problems
-                .push((GLOBAL, "no Envoy is known; add its IP address to spec.addresses".to_owned()));
+            self.problems.push((
+                GLOBAL,
+                "no Envoy is known; add its IP address to spec.addresses".to_owned(),
+            ));
         }
         match annotations::public_addresses(&gateway.metadata.annotations, &own) {
             Ok(public) => self.public = public,
@@ -115,27 +123,52 @@ impl GlobalGateway {
     fn read_hosts(&mut self, listeners: &[PlannedListener<'_>]) {
         use ListenerProtocol::{Http, Https, Tls};
         let is_public = |it: &&PlannedListener<'_>| {
-            it.accepted.is_ok() && !it.is_mesh_mtls && matches!(it.protocol, Some(Http | Https | Tls(_)))
+            it.accepted.is_ok()
+                && !it.is_mesh_mtls
+                && matches!(it.protocol, Some(Http | Https | Tls(_)))
         };
         let listeners: Vec<_> = listeners.iter().filter(is_public).collect();
-        let names = listeners.iter().flat_map(|it| route_hosts(it).chain([&it.hostname]));
+        let names = listeners
+            .iter()
+            .flat_map(|it| route_hosts(it).chain([&it.hostname]));
         let names: BTreeSet<_> = names.filter(|name| **name != Hostname::any()).collect();
         if names.is_empty() {
-            self.problems.push((GLOBAL, "no listener or route has a host name; add one".to_owned()));
+            self.problems.push((
+                GLOBAL,
+                "no listener or route has a host name; add one".to_owned(),
+            ));
         }
         // Not those of ListenerSets, which other namespaces can add.
-        let invalid = listeners.iter().filter(|it| !it.is_programmed() && it.owner.0 == "Gateway");
-        let on_port = |port| Vec::from_iter(listeners.iter().copied().filter(|it| it.listener.port == port));
+        let invalid = listeners
+            .iter()
+            .filter(|it| !it.is_programmed() && it.owner.0 == "Gateway");
+        let on_port = |port| {
+            Vec::from_iter(
+                listeners
+                    .iter()
+                    .copied()
+                    .filter(|it| it.listener.port == port),
+            )
+        };
         let invalid: Vec<_> = invalid.map(|it| (*it, on_port(it.listener.port))).collect();
         for name in names {
             let has_invalid_listener = invalid.iter().any(|(listener, on_port)| {
-                hosts::is_own(listener, on_port, name) && route_hosts(listener).any(|it| it.covers(name))
+                hosts::is_own(listener, on_port, name)
+                    && route_hosts(listener).any(|it| it.covers(name))
             });
             match name.as_str().parse() {
                 Ok(host) => {
-                    self.hosts.insert(host, ClaimedHost { name: name.clone(), has_invalid_listener });
+                    self.hosts.insert(
+                        host,
+                        ClaimedHost {
+                            name: name.clone(),
+                            has_invalid_listener,
+                        },
+                    );
                 }
-                Err(error) => self.problems.push((GLOBAL, format!("{name} is ignored: {error}"))),
+                Err(error) => self
+                    .problems
+                    .push((GLOBAL, format!("{name} is ignored: {error}"))),
             }
         }
     }
@@ -155,36 +188,60 @@ impl GlobalGateway {
     }
 
     fn findings(&self) -> impl Iterator<Item = AnalysisFinding> {
-        self.problems.iter().map(|(annotation, message)| AnalysisFinding {
-            kind: &Gateway::RESOURCE,
-            key: self.key.clone(),
-            field: FieldPath::of(&["metadata", "annotations", annotation]),
-            severity: Severity::Warning,
-            reason: Reason::GlobalHostIgnored,
-            message: message.clone(),
-        })
+        self.problems
+            .iter()
+            .map(|(annotation, message)| AnalysisFinding {
+                kind: &Gateway::RESOURCE,
+                key: self.key.clone(),
+                field: FieldPath::of(&["metadata", "annotations", annotation]),
+                severity: Severity::Warning,
+                reason: Reason::GlobalHostIgnored,
+                message: message.clone(),
+            })
     }
 
     fn condition(&self) -> Condition {
         if self.problems.is_empty() {
-            return Condition { reason: "Accepted", ..Condition::new(CONDITION, &Ok(())) };
+            return Condition {
+                reason: "Accepted",
+                ..Condition::new(CONDITION, &Ok(()))
+            };
         }
-        let messages = self.problems.iter().map(|(annotation, message)| format!("{annotation}: {message}"));
-        Condition::new(CONDITION, &Err(Cause::new("GlobalHostIgnored", Vec::from_iter(messages).join(". "))))
+        let messages = self
+            .problems
+            .iter()
+            .map(|(annotation, message)| format!("{annotation}: {message}"));
+        Condition::new(
+            CONDITION,
+            &Err(Cause::new(
+                "GlobalHostIgnored",
+                Vec::from_iter(messages).join(". "),
+            )),
+        )
     }
 }
 
 fn route_hosts<'l>(listener: &'l PlannedListener<'_>) -> impl Iterator<Item = &'l Hostname> {
-    listener.routes.iter().flat_map(|attached| &attached.hostnames)
+    listener
+        .routes
+        .iter()
+        .flat_map(|attached| &attached.hostnames)
 }
 
 /// Gives each host to the oldest Gateway, and reports the problems as findings and in the statuses.
 pub(super) fn assign_hosts(planned: &mut Ingresses) {
-    planned.global.sort_by(|a, b| (&a.created, &a.key).cmp(&(&b.created, &b.key)));
+    planned
+        .global
+        .sort_by(|a, b| (&a.created, &a.key).cmp(&(&b.created, &b.key)));
     let mut owners = BTreeMap::new();
     for gateway in &mut planned.global {
         gateway.yield_to(&owners);
-        owners.extend(gateway.hosts.keys().map(|host| (host.clone(), gateway.key.clone())));
+        owners.extend(
+            gateway
+                .hosts
+                .keys()
+                .map(|host| (host.clone(), gateway.key.clone())),
+        );
     }
     for gateway in &mut planned.global {
         if owners.len() > MAX_GLOBAL_HOSTS && !gateway.hosts.is_empty() {
@@ -195,7 +252,9 @@ pub(super) fn assign_hosts(planned: &mut Ingresses) {
         }
         gateway.problems.truncate(MAX_PROBLEMS);
         planned.problems.extend(gateway.findings());
-        if let Some(own) = planned.statuses.get_mut(&(&Gateway::RESOURCE, gateway.key.clone()))
+        if let Some(own) = planned
+            .statuses
+            .get_mut(&(&Gateway::RESOURCE, gateway.key.clone()))
             && let Some(Value::Array(conditions)) = own.status.get_mut("conditions")
         {
             conditions.push(gateway.condition().render(own.generation));

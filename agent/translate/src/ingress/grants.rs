@@ -19,7 +19,13 @@ pub(crate) struct Grants<'a>(pub(crate) &'a Table<ReferenceGrant>);
 
 impl Grants<'_> {
     /// Whether an object of the Gateway API can refer to `name` of the kind `to` (with its API group) in `namespace`.
-    pub(crate) fn allow(self, from: Referrer<'_>, to: (&str, &str), namespace: &str, name: &str) -> bool {
+    pub(crate) fn allow(
+        self,
+        from: Referrer<'_>,
+        to: (&str, &str),
+        namespace: &str,
+        name: &str,
+    ) -> bool {
         self.allow_group(GROUP, from, to, namespace, name)
     }
 
@@ -32,10 +38,17 @@ impl Grants<'_> {
         namespace: &str,
         name: &str,
     ) -> bool {
-        let Ok(own) = from.namespace.parse::<Namespace>() else { return false };
-        let of_namespace = self.0.iter().filter(|(key, _)| *key.namespace == *namespace);
+        let Ok(own) = from.namespace.parse::<Namespace>() else {
+            return false;
+        };
+        let of_namespace = self
+            .0
+            .iter()
+            .filter(|(key, _)| *key.namespace == *namespace);
         own.as_str() == namespace
-            || of_namespace.into_iter().any(|(_, grant)| grant.allows((group, from.kind), &own, to, name))
+            || of_namespace
+                .into_iter()
+                .any(|(_, grant)| grant.allows((group, from.kind), &own, to, name))
     }
 
     /// Whether a route can send requests to a service.

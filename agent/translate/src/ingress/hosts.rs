@@ -5,8 +5,8 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_policy::{
-    Action, Hostname, HttpHosts, HttpMatch, HttpRoutes, HttpRule, PortRoutes, RouteKind, ServiceRoutes, Text,
-    ValueMatch,
+    Action, Hostname, HttpHosts, HttpMatch, HttpRoutes, HttpRule, PortRoutes, RouteKind,
+    ServiceRoutes, Text, ValueMatch,
 };
 
 use super::IngressPlanner;
@@ -29,15 +29,23 @@ impl<'a> IngressPlanner<'a> {
     ) -> HttpHosts {
         let (mut resources, mut oldest_first) = (RoutesByHost::new(), vec![&listener.hostname]);
         for Attached { route, hostnames } in &listener.routes {
-            let Rules::Http(kind, rules) = &route.rules else { continue };
+            let Rules::Http(kind, rules) = &route.rules else {
+                continue;
+            };
             let resource = self.permitted_routes(route, *kind, rules);
-            for host in
-                hostnames.iter().filter(|host| is_own(listener, listeners, host)).collect::<BTreeSet<_>>()
+            for host in hostnames
+                .iter()
+                .filter(|host| is_own(listener, listeners, host))
+                .collect::<BTreeSet<_>>()
             {
                 // The owner of the listener decides which namespaces add hosts.
-                let is_free =
-                    !host.as_str().starts_with('*') || route.key.1.namespace == listener.owner.1.namespace;
-                let cost = if is_free { 0 } else { cost::routes::rules(rules) };
+                let is_free = !host.as_str().starts_with('*')
+                    || route.key.1.namespace == listener.owner.1.namespace;
+                let cost = if is_free {
+                    0
+                } else {
+                    cost::routes::rules(rules)
+                };
                 resources.entry(host.clone()).or_default().push((
                     &route.key.1.namespace,
                     cost,
@@ -68,7 +76,9 @@ impl<'a> IngressPlanner<'a> {
                 for to in &mut forward.to {
                     to.to = to.to.take().filter(|to| self.can_use(from, to));
                 }
-                forward.mirrors.retain(|mirror| self.can_use(from, &mirror.to));
+                forward
+                    .mirrors
+                    .retain(|mirror| self.can_use(from, &mirror.to));
             }
             if kind == RouteKind::Grpc {
                 only_grpc(rule);
@@ -79,9 +89,15 @@ impl<'a> IngressPlanner<'a> {
 }
 
 /// Whether `listener` is the most specific one for a host.
-pub(super) fn is_own(listener: &PlannedListener<'_>, all: &[&PlannedListener<'_>], host: &Hostname) -> bool {
+pub(super) fn is_own(
+    listener: &PlannedListener<'_>,
+    all: &[&PlannedListener<'_>],
+    host: &Hostname,
+) -> bool {
     let is_used = |host: &Hostname| all.iter().any(|other| other.hostname == *host);
-    host.covering().find(is_used).is_some_and(|most_specific| most_specific == listener.hostname)
+    host.covering()
+        .find(is_used)
+        .is_some_and(|most_specific| most_specific == listener.hostname)
 }
 
 /// An HTTPRoute can have the same hosts. Its requests must not follow the rules for gRPC.
@@ -91,7 +107,9 @@ fn only_grpc(rule: &mut HttpRule) {
     }
     let condition = ValueMatch::Is(Text::Prefix("application/grpc".to_owned()));
     for matching in &mut rule.matches {
-        matching.headers.push(("content-type".to_owned(), condition.clone()));
+        matching
+            .headers
+            .push(("content-type".to_owned(), condition.clone()));
     }
 }
 
@@ -105,8 +123,12 @@ fn rules_of<'a>(
     port: NonZeroU16,
     spent: &mut BTreeMap<&'a str, usize>,
 ) -> PortRoutes {
-    let owners: BTreeSet<&str> =
-        resources.get(host).into_iter().flatten().map(|(namespace, ..)| *namespace).collect();
+    let owners: BTreeSet<&str> = resources
+        .get(host)
+        .into_iter()
+        .flatten()
+        .map(|(namespace, ..)| *namespace)
+        .collect();
     let mut fits = |namespace: &'a str, cost: usize| {
         let spent = spent.entry(namespace).or_default();
         if owners.contains(namespace) {
@@ -118,8 +140,9 @@ fn rules_of<'a>(
     let mut rules = Vec::new();
     for resources in host.covering().filter_map(|host| resources.get(&host)) {
         for kind in [RouteKind::Grpc, RouteKind::Http] {
-            let of_kind =
-                resources.iter().filter(|(namespace, cost, it)| it.kind == kind && fits(namespace, *cost));
+            let of_kind = resources
+                .iter()
+                .filter(|(namespace, cost, it)| it.kind == kind && fits(namespace, *cost));
             let of_kind: Vec<_> = of_kind.map(|(.., resource)| resource.clone()).collect();
             rules.extend(PortRoutes::merge(&of_kind, port).0);
         }

@@ -67,29 +67,55 @@ pub fn plan(
     for workload in workloads {
         let namespace: Option<Namespace> = workload.key.namespace.parse().ok();
         // Clients of a gateway have no pod in the mesh. Istio applies such conditions to the gateway itself.
-        let own = Client { namespace: namespace.as_ref(), labels: workload.planned.target.labels() };
-        let pods = if semantics.is_istio() { own } else { Client::UNKNOWN };
-        let bindings = workload
-            .gateways(objects)
-            .map(|(key, _)| (key, bindings::of_gateway(key, objects, &workload.key.namespace, semantics)));
+        let own = Client {
+            namespace: namespace.as_ref(),
+            labels: workload.planned.target.labels(),
+        };
+        let pods = if semantics.is_istio() {
+            own
+        } else {
+            Client::UNKNOWN
+        };
+        let bindings = workload.gateways(objects).map(|(key, _)| {
+            (
+                key,
+                bindings::of_gateway(key, objects, &workload.key.namespace, semantics),
+            )
+        });
         let bindings: BTreeMap<_, _> = bindings.collect();
         unserved.retain(|key| !bindings.contains_key(key));
-        let servers = servers::plan(workload.gateways(objects).collect(), |port| workload.target_port(port));
+        let servers = servers::plan(workload.gateways(objects).collect(), |port| {
+            workload.target_port(port)
+        });
         let mut listeners: BTreeMap<NonZeroU16, (NonZeroU16, Vec<Bound<'_>>)> = BTreeMap::new();
         for server in servers.iter().filter(|server| server.conflict.is_none()) {
-            let (port, bindings) =
-                (server.server.port, bindings.get(server.gateway).map(Vec::as_slice).unwrap_or_default());
-            listeners.entry(workload.target_port(port)).or_insert_with(|| (port, Vec::new())).1.push(Bound {
-                server,
-                bindings,
-                pods,
-            });
+            let (port, bindings) = (
+                server.server.port,
+                bindings
+                    .get(server.gateway)
+                    .map(Vec::as_slice)
+                    .unwrap_or_default(),
+            );
+            listeners
+                .entry(workload.target_port(port))
+                .or_insert_with(|| (port, Vec::new()))
+                .1
+                .push(Bound {
+                    server,
+                    bindings,
+                    pods,
+                });
         }
         let mut certificates = Certificates::new(contents, objects, workload, settings);
         let mut ingress = Ingress {
             tcp: listeners
                 .values()
-                .map(|(port, servers)| (*port, tcp_port(*port, servers, &mut certificates, semantics)))
+                .map(|(port, servers)| {
+                    (
+                        *port,
+                        tcp_port(*port, servers, &mut certificates, semantics),
+                    )
+                })
                 .collect(),
             certificates: certificates.used,
             target_ports: workload.target_ports.clone(),
@@ -98,19 +124,30 @@ pub fn plan(
         };
         if semantics.is_istio() {
             for (port, servers) in listeners.values() {
-                ingress.shared_routes.insert(*port, servers.iter().filter_map(shared_hosts).collect());
+                ingress
+                    .shared_routes
+                    .insert(*port, servers.iter().filter_map(shared_hosts).collect());
                 // The servers of a port share their filters, so the oldest one decides.
-                if servers.first().is_some_and(|first| first.server.server.is_grpc_web) {
+                if servers
+                    .first()
+                    .is_some_and(|first| first.server.server.is_grpc_web)
+                {
                     ingress.grpc_web.insert(*port);
                 }
             }
         }
-        for finding in servers.iter().filter_map(PlannedServer::finding).chain(certificates.problems) {
+        for finding in servers
+            .iter()
+            .filter_map(PlannedServer::finding)
+            .chain(certificates.problems)
+        {
             if !known.contains(&finding) && !planned.problems.contains(&finding) {
                 planned.problems.push(finding);
             }
         }
-        planned.envoys.insert(workload.key.clone(), workload.planned.clone().with(ingress));
+        planned
+            .envoys
+            .insert(workload.key.clone(), workload.planned.clone().with(ingress));
     }
     planned.problems.extend(unserved.into_iter().map(|key| AnalysisFinding {
 kind: &IstioGateway::RESOURCE,
@@ -127,8 +164,11 @@ message: "selects no gateway pod of Isthmus: inject a Deployment with these labe
 fn shared_hosts(bound: &Bound<'_>) -> Option<Vec<Hostname>> {
     let server = bound.server.server;
     let hosts: BTreeSet<&Hostname> = server.hosts.iter().map(|host| &host.name).collect();
-    matches!(server.kind, ServerKind::Https(_) | ServerKind::Mesh { is_http: true })
-        .then(|| hosts.into_iter().cloned().collect())
+    matches!(
+        server.kind,
+        ServerKind::Https(_) | ServerKind::Mesh { is_http: true }
+    )
+    .then(|| hosts.into_iter().cloned().collect())
 }
 
 fn tcp_port(
@@ -141,8 +181,9 @@ fn tcp_port(
         Some(ServerKind::Http { .. }) => TcpPort::Http(hosts::of_servers(servers, port, semantics)),
         Some(ServerKind::Tcp) | None => TcpPort::Tcp(streams::tcp(servers, port, None)),
         _ => {
-            let hosts =
-                servers.iter().flat_map(|bound| tls_hosts(port, *bound, servers, certificates, semantics));
+            let hosts = servers
+                .iter()
+                .flat_map(|bound| tls_hosts(port, *bound, servers, certificates, semantics));
             TcpPort::Tls(hosts.collect())
         }
     }
@@ -160,7 +201,10 @@ fn tls_hosts(
     let (tls, http) = match &bound.server.server.kind {
         ServerKind::Https(tls) => (Some(tls), Some(hosts::of_servers(only, port, semantics))),
         ServerKind::Tls(tls) => (Some(tls), None),
-        ServerKind::Mesh { is_http } => (None, is_http.then(|| hosts::of_servers(only, port, semantics))),
+        ServerKind::Mesh { is_http } => (
+            None,
+            is_http.then(|| hosts::of_servers(only, port, semantics)),
+        ),
         _ => return streams::passthrough(bound, port, all),
     };
     // Each name that a client can send (SNI) has the hosts below it, unless it is the fixed name that a sidecar sends.
@@ -168,13 +212,23 @@ fn tls_hosts(
     let has_all_hosts = tls.is_none() && !semantics.is_istio();
     let then = |sni: &Hostname| match &http {
         Some(hosts) => {
-            let hosts = hosts.iter().filter(|(host, _)| has_all_hosts || sni.covers(host));
-            Decrypted::Http(hosts.map(|(host, rules)| (host.clone(), Arc::clone(rules))).collect())
+            let hosts = hosts
+                .iter()
+                .filter(|(host, _)| has_all_hosts || sni.covers(host));
+            Decrypted::Http(
+                hosts
+                    .map(|(host, rules)| (host.clone(), Arc::clone(rules)))
+                    .collect(),
+            )
         }
         None => Decrypted::Tcp(streams::tcp(only, port, Some(sni))),
     };
     let hosts = bound.server.server.hosts.iter().map(|host| &host.name);
-    let Some(tls) = tls else { return hosts.map(|host| (host.clone(), TlsHost::Mesh(then(host)))).collect() };
+    let Some(tls) = tls else {
+        return hosts
+            .map(|host| (host.clone(), TlsHost::Mesh(then(host))))
+            .collect();
+    };
     let (names, clients) = certificates.of_server(bound.server, tls);
     let terminate = |host: &Hostname| TlsHost::Terminate {
         source: Source::new("Gateway", bound.server.gateway),

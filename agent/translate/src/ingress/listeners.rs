@@ -54,7 +54,11 @@ pub(super) struct PlannedListener<'a> {
 
 impl ListenerProtocol {
     fn parse(listener: &Listener) -> Option<Self> {
-        let mode = listener.tls.as_ref().map(|tls| tls.mode).unwrap_or_default();
+        let mode = listener
+            .tls
+            .as_ref()
+            .map(|tls| tls.mode)
+            .unwrap_or_default();
         match listener.protocol.as_str() {
             "HTTP" => Some(Self::Http),
             "HTTPS" if mode == ListenerTlsMode::Terminate => Some(Self::Https),
@@ -67,8 +71,9 @@ impl ListenerProtocol {
 
     /// Istio's manifests name HBONE.
     fn of_waypoint(Listener { port, protocol, .. }: &Listener) -> Option<Self> {
-        (port.get() == agent_ir::waypoint::PORT && ["isthmus.dev/mesh", "HBONE"].contains(&protocol.as_str()))
-            .then_some(Self::Waypoint)
+        (port.get() == agent_ir::waypoint::PORT
+            && ["isthmus.dev/mesh", "HBONE"].contains(&protocol.as_str()))
+        .then_some(Self::Waypoint)
     }
 
     fn kinds(self) -> &'static [&'static str] {
@@ -108,21 +113,34 @@ impl<'a> IngressPlanner<'a> {
         sets: &[(&'a ObjectKey, &'a [Listener])],
     ) -> Vec<PlannedListener<'a>> {
         let (key, of_gateway) = gateway;
-        let own = of_gateway.spec.listeners.iter().map(|listener| (("Gateway", key), listener));
+        let own = of_gateway
+            .spec
+            .listeners
+            .iter()
+            .map(|listener| (("Gateway", key), listener));
         let of_sets = sets.iter().flat_map(|(key, listeners)| {
-            listeners.iter().map(move |listener| (("ListenerSet", *key), listener))
+            listeners
+                .iter()
+                .map(move |listener| (("ListenerSet", *key), listener))
         });
-        let mut used: BTreeMap<(bool, NonZeroU16), Vec<(ListenerProtocol, Hostname)>> = BTreeMap::new();
+        let mut used: BTreeMap<(bool, NonZeroU16), Vec<(ListenerProtocol, Hostname)>> =
+            BTreeMap::new();
         let plan = |(owner, listener): (Owner<'a>, &'a Listener)| {
             let mut planned = self.listener(gateway, owner, listener);
-            let Some(protocol) = planned.protocol else { return planned };
-            let others = used.entry((protocol == ListenerProtocol::Udp, listener.port)).or_default();
+            let Some(protocol) = planned.protocol else {
+                return planned;
+            };
+            let others = used
+                .entry((protocol == ListenerProtocol::Udp, listener.port))
+                .or_default();
             match conflict(protocol, &planned.hostname, others) {
                 Some(cause) => {
                     planned.accepted = Err(cause);
                     planned.has_conflict = true;
                 }
-                None if planned.accepted.is_ok() => others.push((protocol, planned.hostname.clone())),
+                None if planned.accepted.is_ok() => {
+                    others.push((protocol, planned.hostname.clone()))
+                }
                 None => {}
             }
             planned
@@ -151,19 +169,26 @@ impl<'a> IngressPlanner<'a> {
                 "UnsupportedProtocol",
                 "supported are HTTP, HTTPS (without passthrough), TLS, TCP and UDP",
             )),
-            Some(_) if ENVOY_PORTS.contains(&listener.port.get()) => {
-                Err(Cause::new("PortUnavailable", format!("Envoy itself uses the port {}", listener.port)))
-            }
+            Some(_) if ENVOY_PORTS.contains(&listener.port.get()) => Err(Cause::new(
+                "PortUnavailable",
+                format!("Envoy itself uses the port {}", listener.port),
+            )),
             Some(_) => Ok(()),
         };
         let supported = protocol.map(ListenerProtocol::kinds).unwrap_or_default();
         let (kinds, mut refs) = kinds(listener, supported);
         let mut certificates = Vec::new();
         let mut clients = None;
-        let istio_mode = listener.tls.as_ref().map(ListenerTls::terminate_mode).unwrap_or_default();
+        let istio_mode = listener
+            .tls
+            .as_ref()
+            .map(ListenerTls::terminate_mode)
+            .unwrap_or_default();
         if istio_mode == TerminateMode::Unknown {
-            let message =
-                format!("{} must be MUTUAL, OPTIONAL_MUTUAL or ISTIO_MUTUAL", TerminateMode::OPTION);
+            let message = format!(
+                "{} must be MUTUAL, OPTIONAL_MUTUAL or ISTIO_MUTUAL",
+                TerminateMode::OPTION
+            );
             accepted = accepted.and_then(|()| Err(Cause::new("UnsupportedValue", message)));
         }
         let is_mesh_mtls = istio_mode == TerminateMode::IstioMutual;
@@ -173,10 +198,18 @@ impl<'a> IngressPlanner<'a> {
                 Some(ListenerProtocol::Https | ListenerProtocol::Tls(ListenerTlsMode::Terminate))
             )
         {
-            let from = Referrer { kind: owner.0, namespace: &owner.1.namespace };
-            let reasons = Reasons { invalid: "InvalidCertificateRef", invalid_kind: "InvalidCertificateRef" };
+            let from = Referrer {
+                kind: owner.0,
+                namespace: &owner.1.namespace,
+            };
+            let reasons = Reasons {
+                invalid: "InvalidCertificateRef",
+                invalid_kind: "InvalidCertificateRef",
+            };
             let of_listener = listener.tls.iter().flat_map(|tls| &tls.certificate_refs);
-            for result in of_listener.map(|one| self.contents.certificate(self.grants, from, one, reasons)) {
+            for result in
+                of_listener.map(|one| self.contents.certificate(self.grants, from, one, reasons))
+            {
                 match result {
                     Ok(certificate) => certificates.push(certificate),
                     Err(cause) => refs = refs.and(Err(cause)),
@@ -187,19 +220,27 @@ impl<'a> IngressPlanner<'a> {
                 refs = refs.and_then(|()| Err(Cause::new("InvalidCertificateRef", message)));
             }
             let frontend = &gateway.spec.tls.frontend;
-            let of_port = frontend.per_port.iter().find(|port| port.port == listener.port);
-            if let Some(validation) = &of_port.map_or(&frontend.default, |port| &port.tls).validation {
+            let of_port = frontend
+                .per_port
+                .iter()
+                .find(|port| port.port == listener.port);
+            if let Some(validation) = &of_port
+                .map_or(&frontend.default, |port| &port.tls)
+                .validation
+            {
                 let (valid, result) = self.clients(key, validation);
                 refs = refs.and(result);
                 if valid.authorities.is_empty() {
                     // Otherwise, clients without a certificate would be accepted.
                     let message = "no CA certificate for clients is valid";
-                    accepted = accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)));
+                    accepted =
+                        accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)));
                 }
                 clients = Some(valid);
             }
-            let verifies_clients =
-                clients.as_ref().is_some_and(|clients| clients.mode == ClientCertificateMode::Required);
+            let verifies_clients = clients
+                .as_ref()
+                .is_some_and(|clients| clients.mode == ClientCertificateMode::Required);
             if istio_mode != TerminateMode::Simple && !verifies_clients {
                 let mode = if istio_mode == TerminateMode::OptionalMutual {
                     ClientCertificateMode::Optional
@@ -210,10 +251,13 @@ impl<'a> IngressPlanner<'a> {
                     &self.contents.secret_authorities,
                     client_ca_secrets(self.grants, from, listener),
                 ) {
-                    Ok((_, authorities)) => clients = Some(ClientCertificates { authorities, mode }),
+                    Ok((_, authorities)) => {
+                        clients = Some(ClientCertificates { authorities, mode })
+                    }
                     Err(_) if mode == ClientCertificateMode::Optional => {}
                     Err(message) => {
-                        accepted = accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)))
+                        accepted =
+                            accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)))
                     }
                 }
             }
@@ -239,11 +283,17 @@ impl<'a> IngressPlanner<'a> {
         gateway: &ObjectKey,
         validation: &FrontendValidation,
     ) -> (ClientCertificates, Result<(), Cause>) {
-        let from = Referrer { kind: "Gateway", namespace: &gateway.namespace };
-        let reasons =
-            Reasons { invalid: "InvalidCACertificateRef", invalid_kind: "InvalidCACertificateKind" };
+        let from = Referrer {
+            kind: "Gateway",
+            namespace: &gateway.namespace,
+        };
+        let reasons = Reasons {
+            invalid: "InvalidCACertificateRef",
+            invalid_kind: "InvalidCACertificateKind",
+        };
         let (authorities, result) =
-            self.contents.authorities(self.grants, from, &validation.ca_certificate_refs, reasons);
+            self.contents
+                .authorities(self.grants, from, &validation.ca_certificate_refs, reasons);
         let mode = match validation.mode {
             FrontendValidationMode::AllowInsecureFallback => ClientCertificateMode::Unverified,
             FrontendValidationMode::AllowValidOnly => ClientCertificateMode::Required,
@@ -253,18 +303,32 @@ impl<'a> IngressPlanner<'a> {
 }
 
 /// The supported kinds among those that the listener allows.
-fn kinds(listener: &Listener, supported: &[&'static str]) -> (Vec<&'static str>, Result<(), Cause>) {
+fn kinds(
+    listener: &Listener,
+    supported: &[&'static str],
+) -> (Vec<&'static str>, Result<(), Cause>) {
     let allowed = &listener.allowed_routes.kinds;
     if allowed.is_empty() {
         return (supported.to_vec(), Ok(()));
     }
     let find = |group: &str, kind: &str| {
-        supported.iter().copied().find(|one| group == "gateway.networking.k8s.io" && *one == kind)
+        supported
+            .iter()
+            .copied()
+            .find(|one| group == "gateway.networking.k8s.io" && *one == kind)
     };
-    let found = allowed.iter().filter_map(|kind| find(&kind.group, &kind.kind)).collect();
-    let unknown = allowed.iter().find(|kind| find(&kind.group, &kind.kind).is_none());
+    let found = allowed
+        .iter()
+        .filter_map(|kind| find(&kind.group, &kind.kind))
+        .collect();
+    let unknown = allowed
+        .iter()
+        .find(|kind| find(&kind.group, &kind.kind).is_none());
     let result = unknown.map_or(Ok(()), |kind| {
-        let message = format!("{} cannot use a listener with the protocol {}", kind.kind, listener.protocol);
+        let message = format!(
+            "{} cannot use a listener with the protocol {}",
+            kind.kind, listener.protocol
+        );
         Err(Cause::new("InvalidRouteKinds", message))
     });
     (found, result)
@@ -275,9 +339,20 @@ fn conflict(
     hostname: &Hostname,
     others: &[(ListenerProtocol, Hostname)],
 ) -> Option<Cause> {
-    if others.iter().any(|(other, _)| !protocol.shares_port_with(*other)) {
-        return Some(Cause::new("ProtocolConflict", "another listener uses the port with another protocol"));
+    if others
+        .iter()
+        .any(|(other, _)| !protocol.shares_port_with(*other))
+    {
+        return Some(Cause::new(
+            "ProtocolConflict",
+            "another listener uses the port with another protocol",
+        ));
     }
     let is_same = others.iter().any(|(_, other)| other == hostname);
-    is_same.then(|| Cause::new("HostnameConflict", "another listener uses the port with the same host"))
+    is_same.then(|| {
+        Cause::new(
+            "HostnameConflict",
+            "another listener uses the port with the same host",
+        )
+    })
 }

@@ -37,14 +37,33 @@ pub(crate) struct GatewayPlanner {
 
 impl GatewayPlanner {
     /// The Secrets and ConfigMaps in use, and the plan.
-    pub(crate) fn plan(&mut self, input: Input<'_>, settings: &MeshSettings) -> (References, Arc<Ingresses>) {
-        let Some(system) = &settings.ingress_namespace else { return Default::default() };
-        let Input { objects, mesh, contents, envoys, .. } = input;
+    pub(crate) fn plan(
+        &mut self,
+        input: Input<'_>,
+        settings: &MeshSettings,
+    ) -> (References, Arc<Ingresses>) {
+        let Some(system) = &settings.ingress_namespace else {
+            return Default::default();
+        };
+        let Input {
+            objects,
+            mesh,
+            contents,
+            envoys,
+            ..
+        } = input;
         let is_enabled = settings.ingress.enabled;
-        let mut objects = if is_enabled { super::relevant(objects) } else { super::only_waypoints(objects) };
+        let mut objects = if is_enabled {
+            super::relevant(objects)
+        } else {
+            super::only_waypoints(objects)
+        };
         let resolve = |objects: &LocalObjects| {
-            let workloads =
-                if is_enabled { istio::workloads(objects, mesh, settings, system) } else { Vec::new() };
+            let workloads = if is_enabled {
+                istio::workloads(objects, mesh, settings, system)
+            } else {
+                Vec::new()
+            };
             let mut references = contents::references(objects);
             references.append(&mut istio::references(objects, &workloads, settings));
             (waiting(&references, contents), references, workloads)
@@ -67,20 +86,48 @@ impl GatewayPlanner {
             pending,
             incomplete,
         };
-        let references = references.into_iter().map(|((_, key), reference)| (key.namespace, reference));
-        (references.collect(), self.plan.get(input, |input| plan(input, settings)))
+        let references = references
+            .into_iter()
+            .map(|((_, key), reference)| (key.namespace, reference));
+        (
+            references.collect(),
+            self.plan.get(input, |input| plan(input, settings)),
+        )
     }
 }
 
 fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
-    let PlanInput { objects, namespaces, ports, contents, states, workloads, pending, incomplete } = input;
+    let PlanInput {
+        objects,
+        namespaces,
+        ports,
+        contents,
+        states,
+        workloads,
+        pending,
+        incomplete,
+    } = input;
     let (exposure, global_hosts) = (&settings.ingress, &settings.global_hosts);
-    let mut planned =
-        super::plan(super::Input { objects, namespaces, ports, contents, states, exposure, global_hosts });
+    let mut planned = super::plan(super::Input {
+        objects,
+        namespaces,
+        ports,
+        contents,
+        states,
+        exposure,
+        global_hosts,
+    });
     if settings.semantics.is_istio() {
-        for (key, gateway) in objects.gateways.iter().filter(|(_, it)| it.spec.gateway_class_name == "istio")
+        for (key, gateway) in objects
+            .gateways
+            .iter()
+            .filter(|(_, it)| it.spec.gateway_class_name == "istio")
         {
-            if let Some(pods) = planned.gateways.get_mut(key).and_then(|it| it.pods.as_mut()) {
+            if let Some(pods) = planned
+                .gateways
+                .get_mut(key)
+                .and_then(|it| it.pods.as_mut())
+            {
                 pods.declared_ports = Some(super::deployment::ports_of_istio(gateway));
             }
         }
@@ -101,8 +148,12 @@ fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
         }
     }
     // These resources keep their status until their references are read.
-    planned.statuses.retain(|resource, _| !pending.contains(resource));
-    planned.policies.retain(|resource, _| !pending.contains(resource));
+    planned
+        .statuses
+        .retain(|resource, _| !pending.contains(resource));
+    planned
+        .policies
+        .retain(|resource, _| !pending.contains(resource));
     planned.problems.retain(|problem| {
         problem.reason != Reason::InvalidCertificate
             || !incomplete.contains(&(problem.kind, problem.key.clone()))

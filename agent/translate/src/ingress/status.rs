@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use agent_objects::gateway::FrontendValidationMode;
 use agent_objects::{
-    BackendTlsPolicy, GATEWAY_CONTROLLER, Gateway, GatewayClass, Kind, ListenerSet, ObjectKey, ObjectState,
+    BackendTlsPolicy, GATEWAY_CONTROLLER, Gateway, GatewayClass, Kind, ListenerSet, ObjectKey,
+    ObjectState,
 };
 use serde_json::{Value, json};
 
@@ -69,28 +70,45 @@ const FEATURES: &[&str] = &[
 
 impl PlannedStatus {
     fn new(state: &ObjectState, status: Value) -> Self {
-        Self { status, generation: state.generation, known: state.status.clone() }
+        Self {
+            status,
+            generation: state.generation,
+            known: state.status.clone(),
+        }
     }
 }
 
 impl EnvoyState {
     /// The state that the status of a Gateway shows.
     pub(super) fn from_status(status: &Value) -> Self {
-        let list = |name| status.get(name).and_then(Value::as_array).into_iter().flatten();
+        let list = |name| {
+            status
+                .get(name)
+                .and_then(Value::as_array)
+                .into_iter()
+                .flatten()
+        };
         let addresses = list("addresses").filter_map(|address| address.get("value")?.as_str());
         let parse = |text: &str| {
-            text.parse().map_or_else(|_| GatewayAddress::Hostname(text.to_owned()), GatewayAddress::Ip)
+            text.parse().map_or_else(
+                |_| GatewayAddress::Hostname(text.to_owned()),
+                GatewayAddress::Ip,
+            )
         };
         Self {
             addresses: addresses.map(parse).collect(),
-            is_ready: list("conditions").any(|it| it["type"] == "Programmed" && it["status"] == "True"),
+            is_ready: list("conditions")
+                .any(|it| it["type"] == "Programmed" && it["status"] == "True"),
         }
     }
 }
 
 pub(super) fn of_class(class: &GatewayClass) -> PlannedStatus {
     let accepted = if class.has_parameters {
-        Err(Cause::new("InvalidParameters", "parametersRef is not supported"))
+        Err(Cause::new(
+            "InvalidParameters",
+            "parametersRef is not supported",
+        ))
     } else {
         Ok(())
     };
@@ -114,10 +132,15 @@ pub(super) fn of_gateway(
     let mut statuses = Vec::new();
     for (set_key, set, is_allowed) in sets {
         let generation = set.state.generation;
-        let own: Vec<_> =
-            listeners.iter().filter(|listener| listener.owner == ("ListenerSet", set_key)).collect();
+        let own: Vec<_> = listeners
+            .iter()
+            .filter(|listener| listener.owner == ("ListenerSet", set_key))
+            .collect();
         let accepted = if !is_allowed {
-            Err(Cause::new("NotAllowed", "allowedListeners of the Gateway does not select this namespace"))
+            Err(Cause::new(
+                "NotAllowed",
+                "allowedListeners of the Gateway does not select this namespace",
+            ))
         } else if !own.iter().any(|listener| listener.is_programmed()) {
             Err(Cause::new("ListenersNotValid", "no listener is valid"))
         } else {
@@ -126,9 +149,14 @@ pub(super) fn of_gateway(
         };
         let conditions = [
             Condition::new("Accepted", &accepted),
-            Condition::new("Programmed", &accepted.clone().and_then(|()| is_programmed.clone())),
+            Condition::new(
+                "Programmed",
+                &accepted.clone().and_then(|()| is_programmed.clone()),
+            ),
         ];
-        let listeners = own.iter().map(|listener| of_listener(listener, &is_programmed, generation));
+        let listeners = own
+            .iter()
+            .map(|listener| of_listener(listener, &is_programmed, generation));
         let status = json!({
             "conditions": render(&conditions, generation),
             "listeners": listeners.collect::<Vec<_>>(),
@@ -139,20 +167,30 @@ pub(super) fn of_gateway(
     let generation = gateway.state.generation;
     let accepted = accept(gateway, parameters, listeners);
     let programmed = match &accepted {
-        Condition { is_true: false, .. } => Err(Cause::new("Invalid", "the Gateway is not accepted")),
+        Condition { is_true: false, .. } => {
+            Err(Cause::new("Invalid", "the Gateway is not accepted"))
+        }
         _ => is_programmed.clone(),
     };
-    let mut conditions =
-        vec![accepted, Condition::new("Programmed", &programmed), Condition::new("ResolvedRefs", refs)];
+    let mut conditions = vec![
+        accepted,
+        Condition::new("Programmed", &programmed),
+        Condition::new("ResolvedRefs", refs),
+    ];
     conditions.extend(unverified_clients(gateway));
-    let own = listeners.iter().filter(|listener| listener.owner == ("Gateway", key));
+    let own = listeners
+        .iter()
+        .filter(|listener| listener.owner == ("Gateway", key));
     let status = json!({
         "addresses": state.addresses.iter().map(address).collect::<Vec<_>>(),
         "attachedListenerSets": attached_sets,
         "conditions": render(&conditions, generation),
         "listeners": own.map(|listener| of_listener(listener, &is_programmed, generation)).collect::<Vec<_>>(),
     });
-    statuses.push(((&Gateway::RESOURCE, key.clone()), PlannedStatus::new(&gateway.state, status)));
+    statuses.push((
+        (&Gateway::RESOURCE, key.clone()),
+        PlannedStatus::new(&gateway.state, status),
+    ));
     statuses
 }
 
@@ -162,8 +200,10 @@ pub(super) fn of_policy(
     result: &PolicyResult,
     gateways: &BTreeMap<ObjectKey, PlannedGateway>,
 ) -> PlannedStatus {
-    let conditions =
-        [Condition::new("Accepted", &result.accepted), Condition::new("ResolvedRefs", &result.refs)];
+    let conditions = [
+        Condition::new("Accepted", &result.accepted),
+        Condition::new("ResolvedRefs", &result.refs),
+    ];
     let uses = |gateway: &PlannedGateway| !gateway.services.is_disjoint(&result.services);
     let entry = |key: &ObjectKey| {
         let ancestor = json!({
@@ -175,12 +215,18 @@ pub(super) fn of_policy(
             "conditions": render(&conditions, policy.state.generation),
         })
     };
-    let entries = gateways.iter().filter(|(_, gateway)| uses(gateway)).map(|(key, _)| entry(key));
+    let entries = gateways
+        .iter()
+        .filter(|(_, gateway)| uses(gateway))
+        .map(|(key, _)| entry(key));
     PlannedStatus::new(&policy.state, entries.collect())
 }
 
 fn render(conditions: &[Condition], generation: i64) -> Vec<Value> {
-    conditions.iter().map(|condition| condition.render(generation)).collect()
+    conditions
+        .iter()
+        .map(|condition| condition.render(generation))
+        .collect()
 }
 
 fn address(address: &GatewayAddress) -> Value {
@@ -192,16 +238,27 @@ fn address(address: &GatewayAddress) -> Value {
 
 /// Whether clients can connect.
 fn programmed(gateway: &Gateway, state: &EnvoyState) -> Result<(), Cause> {
-    let mut requested = gateway.spec.addresses.iter().filter_map(|address| address.value.as_ref());
-    let is_assigned =
-        |text: &str| text.parse().is_ok_and(|address| state.addresses.contains(&GatewayAddress::Ip(address)));
+    let mut requested = gateway
+        .spec
+        .addresses
+        .iter()
+        .filter_map(|address| address.value.as_ref());
+    let is_assigned = |text: &str| {
+        text.parse()
+            .is_ok_and(|address| state.addresses.contains(&GatewayAddress::Ip(address)))
+    };
     if let Some(address) = requested.find(|address| !is_assigned(address)) {
         Err(Cause::new(
             "AddressNotUsable",
-            format!("its Service does not have the address {address}; it can request one free address"),
+            format!(
+                "its Service does not have the address {address}; it can request one free address"
+            ),
         ))
     } else if state.addresses.is_empty() {
-        Err(Cause::new("AddressNotAssigned", "its Service has no address yet"))
+        Err(Cause::new(
+            "AddressNotAssigned",
+            "its Service has no address yet",
+        ))
     } else if !state.is_ready {
         Err(Cause::new("Pending", "none of its pods is ready"))
     } else {
@@ -212,8 +269,8 @@ fn programmed(gateway: &Gateway, state: &EnvoyState) -> Result<(), Cause> {
 /// A warning, which only Gateways that let clients in without a valid certificate have.
 fn unverified_clients(gateway: &Gateway) -> Option<Condition> {
     let mut validations = gateway.spec.tls.frontend.validations();
-    let is_true =
-        validations.any(|validation| validation.mode == FrontendValidationMode::AllowInsecureFallback);
+    let is_true = validations
+        .any(|validation| validation.mode == FrontendValidationMode::AllowInsecureFallback);
     is_true.then(|| Condition {
         kind: "InsecureFrontendValidationMode",
         is_true,
@@ -222,32 +279,61 @@ fn unverified_clients(gateway: &Gateway) -> Option<Condition> {
     })
 }
 
-fn accept(gateway: &Gateway, parameters: &Result<(), Cause>, listeners: &[PlannedListener<'_>]) -> Condition {
-    let rejected = |reason, message: &str| Condition::new("Accepted", &Err(Cause::new(reason, message)));
+fn accept(
+    gateway: &Gateway,
+    parameters: &Result<(), Cause>,
+    listeners: &[PlannedListener<'_>],
+) -> Condition {
+    let rejected =
+        |reason, message: &str| Condition::new("Accepted", &Err(Cause::new(reason, message)));
     if parameters.is_err() {
         return Condition::new("Accepted", parameters);
     }
-    if gateway.spec.addresses.iter().any(|address| address.kind != "IPAddress") {
+    if gateway
+        .spec
+        .addresses
+        .iter()
+        .any(|address| address.kind != "IPAddress")
+    {
         return rejected("UnsupportedAddress", "only the type IPAddress is supported");
     }
-    let mut invalid = listeners.iter().filter(|listener| listener.accepted.is_err()).peekable();
+    let mut invalid = listeners
+        .iter()
+        .filter(|listener| listener.accepted.is_err())
+        .peekable();
     let accepted = Condition::new("Accepted", &Ok(()));
-    let Some(first) = invalid.peek() else { return accepted };
+    let Some(first) = invalid.peek() else {
+        return accepted;
+    };
     let message = format!("listener {} is not valid", first.listener.name);
     let is_true = invalid.count() < listeners.len();
-    Condition { is_true, reason: "ListenersNotValid", message, ..accepted }
+    Condition {
+        is_true,
+        reason: "ListenersNotValid",
+        message,
+        ..accepted
+    }
 }
 
-fn of_listener(listener: &PlannedListener<'_>, is_programmed: &Result<(), Cause>, generation: i64) -> Value {
+fn of_listener(
+    listener: &PlannedListener<'_>,
+    is_programmed: &Result<(), Cause>,
+    generation: i64,
+) -> Value {
     let programmed = match &listener.accepted {
         Err(cause) => Err(cause.clone()),
-        Ok(()) if !listener.is_programmed() => Err(Cause::new("Invalid", "a reference cannot be resolved")),
+        Ok(()) if !listener.is_programmed() => {
+            Err(Cause::new("Invalid", "a reference cannot be resolved"))
+        }
         Ok(()) => is_programmed.clone(),
     };
     let conflicted = match &listener.accepted {
-        Err(Cause { reason, message }) if listener.has_conflict => {
-            Condition { kind: "Conflicted", is_true: true, reason, message: message.clone() }
-        }
+        Err(Cause { reason, message }) if listener.has_conflict => Condition {
+            kind: "Conflicted",
+            is_true: true,
+            reason,
+            message: message.clone(),
+        },
         _ => Condition::new("Conflicted", &Err(Cause::new("NoConflicts", ""))),
     };
     let conditions = [
@@ -256,8 +342,10 @@ fn of_listener(listener: &PlannedListener<'_>, is_programmed: &Result<(), Cause>
         Condition::new("ResolvedRefs", &listener.refs),
         conflicted,
     ];
-    let kinds =
-        listener.kinds.iter().map(|kind| json!({ "group": "gateway.networking.k8s.io", "kind": kind }));
+    let kinds = listener
+        .kinds
+        .iter()
+        .map(|kind| json!({ "group": "gateway.networking.k8s.io", "kind": kind }));
     json!({
         "name": listener.listener.name,
         "supportedKinds": kinds.collect::<Vec<_>>(),

@@ -17,7 +17,9 @@ pub(super) struct CompleteVersions(LocalObjects);
 
 /// The resources that name an unread object.
 pub(super) fn waiting(references: &ResourceReferences, contents: &Contents) -> BTreeSet<RouteKey> {
-    let unread = references.iter().filter(|(_, reference)| !contents.has(reference));
+    let unread = references
+        .iter()
+        .filter(|(_, reference)| !contents.has(reference));
     unread.map(|(resource, _)| resource.clone()).collect()
 }
 
@@ -26,9 +28,21 @@ impl CompleteVersions {
     /// and its unread references count as invalid.
     pub(super) fn restore(&mut self, objects: &mut LocalObjects, waiting: &BTreeSet<RouteKey>) {
         restore(&mut objects.gateways, &mut self.0.gateways, waiting);
-        restore(&mut objects.listener_sets, &mut self.0.listener_sets, waiting);
-        restore(&mut objects.backend_tls_policies, &mut self.0.backend_tls_policies, waiting);
-        restore(&mut objects.istio_gateways, &mut self.0.istio_gateways, waiting);
+        restore(
+            &mut objects.listener_sets,
+            &mut self.0.listener_sets,
+            waiting,
+        );
+        restore(
+            &mut objects.backend_tls_policies,
+            &mut self.0.backend_tls_policies,
+            waiting,
+        );
+        restore(
+            &mut objects.istio_gateways,
+            &mut self.0.istio_gateways,
+            waiting,
+        );
     }
 }
 
@@ -36,7 +50,9 @@ fn restore<K: Kind>(current: &mut Table<K>, complete: &mut Table<K>, waiting: &B
     let mut last = std::mem::take(complete);
     for (key, object) in current {
         if waiting.contains(&(&K::RESOURCE, key.clone())) {
-            let Some(previous) = last.remove(key) else { continue };
+            let Some(previous) = last.remove(key) else {
+                continue;
+            };
             *object = previous;
         }
         complete.insert(key.clone(), Arc::clone(object));

@@ -47,7 +47,9 @@ pub(super) fn admit_entries(
     for (key, entry) in oldest_first {
         let mut entry = Arc::clone(entry);
         admitted.remove_foreign_destinations(key, &mut entry, &owners);
-        let workloads = selected(&objects.workload_entries, key, &entry, |workload| &workload.labels);
+        let workloads = selected(&objects.workload_entries, key, &entry, |workload| {
+            &workload.labels
+        });
         let pods = selected(&mesh.pods, key, &entry, |pod| &pod.labels);
         let endpoints = if entry.selector.is_empty() {
             entry.endpoints.len()
@@ -55,7 +57,12 @@ pub(super) fn admit_entries(
             (workloads.len() + pods.len()).next_power_of_two()
         };
         if !settings.root.contains(&key.namespace) {
-            let cost = EntrySize { key, entry: &entry, endpoints }.cost(&root_rules);
+            let cost = EntrySize {
+                key,
+                entry: &entry,
+                endpoints,
+            }
+            .cost(&root_rules);
             let factors = "hosts × ports × addresses × endpoints";
             if let Some(finding) = quota.charge((&ServiceEntry::RESOURCE, key), cost, factors) {
                 admitted.findings.push(finding);
@@ -79,8 +86,13 @@ pub(super) fn selected<'a, T>(
     if entry.selector.is_empty() {
         return Vec::new();
     }
-    let first = ObjectKey { name: "".into(), ..key.clone() };
-    let of_namespace = table.range(first..).take_while(|(other, _)| other.namespace == key.namespace);
+    let first = ObjectKey {
+        name: "".into(),
+        ..key.clone()
+    };
+    let of_namespace = table
+        .range(first..)
+        .take_while(|(other, _)| other.namespace == key.namespace);
     of_namespace
         .map(|(_, object)| object)
         .filter(|object| matches_labels(&entry.selector, labels(object)))
@@ -96,15 +108,20 @@ impl Admitted {
         owners: &AddressOwners<'_>,
     ) {
         let mut is_foreign = |field, address: &str| {
-            let Err(conflict) = owners.claim(&key.namespace, address, AddressUse::Destination) else {
+            let Err(conflict) = owners.claim(&key.namespace, address, AddressUse::Destination)
+            else {
                 return false;
             };
             let message = format!("{address} is ignored, because it {conflict}: remove it");
             self.report(key, FieldPath::of(&["spec", field]), message);
             true
         };
-        let hosts: Vec<_> =
-            entry.hosts.iter().filter(|host| is_foreign("hosts", host.as_str())).cloned().collect();
+        let hosts: Vec<_> = entry
+            .hosts
+            .iter()
+            .filter(|host| is_foreign("hosts", host.as_str()))
+            .cloned()
+            .collect();
         let addresses: Vec<_> = entry
             .single_addresses()
             .filter(|address| is_foreign("addresses", &address.to_string()))
@@ -114,10 +131,14 @@ impl Admitted {
         }
         let entry = Arc::make_mut(entry);
         entry.hosts.retain(|host| !hosts.contains(host));
-        entry.addresses.retain(|(address, _)| !addresses.contains(address));
+        entry
+            .addresses
+            .retain(|(address, _)| !addresses.contains(address));
         // Without addresses, a TCP port would match all destinations.
         if !addresses.is_empty() && entry.addresses.is_empty() {
-            entry.ports.retain(|port| port.app != AppProtocol::Tcp || port.tls);
+            entry
+                .ports
+                .retain(|port| port.app != AppProtocol::Tcp || port.tls);
         }
     }
 
@@ -129,7 +150,8 @@ impl Admitted {
         selected: &[&Arc<WorkloadEntry>],
         owners: &AddressOwners<'_>,
     ) {
-        let Some((address, conflict)) = foreign_endpoint(&key.namespace, entry, selected, owners) else {
+        let Some((address, conflict)) = foreign_endpoint(&key.namespace, entry, selected, owners)
+        else {
             return;
         };
         let own = key
@@ -179,8 +201,12 @@ fn foreign_endpoint(
     }
     endpoints.into_iter().find_map(|(address, ports)| {
         entry.ports.iter().find_map(|port| {
-            let number = ports.and_then(|ports| ports.get(&port.name)).unwrap_or(&port.target);
-            let conflict = owners.claim(namespace, address, AddressUse::Endpoint(number.get())).err()?;
+            let number = ports
+                .and_then(|ports| ports.get(&port.name))
+                .unwrap_or(&port.target);
+            let conflict = owners
+                .claim(namespace, address, AddressUse::Endpoint(number.get()))
+                .err()?;
             Some((address.to_owned(), conflict))
         })
     })

@@ -43,12 +43,19 @@ impl Alias {
     /// Its target, if that has the name of a Service or an import.
     pub(crate) fn service(&self) -> Option<(Domain, ServiceId)> {
         let ServiceRef { id, domain } = self.target.as_ref()?;
-        Some((domain.filter(|domain| *domain != Domain::External)?, id.clone()))
+        Some((
+            domain.filter(|domain| *domain != Domain::External)?,
+            id.clone(),
+        ))
     }
 
     /// The ports of the target to which the routes for the alias apply.
     pub(super) fn route_ports(&self) -> BTreeSet<NonZeroU16> {
-        if self.ports.is_empty() { [HTTP_PORT].into() } else { self.ports.clone() }
+        if self.ports.is_empty() {
+            [HTTP_PORT].into()
+        } else {
+            self.ports.clone()
+        }
     }
 
     fn serves(&self, route_namespace: &str, settings: &MeshSettings) -> bool {
@@ -72,21 +79,41 @@ impl Aliases {
             let name = service.external_name.as_ref()?;
             let mut redirected_by = BTreeSet::new();
             let target = target(id.namespace.clone(), name, mesh, &mut redirected_by);
-            let first = ServicePortId { service: id.clone(), port: NonZeroU16::MIN };
-            let is_imported = imports.range(first..).next().is_some_and(|(port, _)| port.service == *id);
+            let first = ServicePortId {
+                service: id.clone(),
+                port: NonZeroU16::MIN,
+            };
+            let is_imported = imports
+                .range(first..)
+                .next()
+                .is_some_and(|(port, _)| port.service == *id);
             let is_ambiguous = is_imported
-                && target != Some(ServiceRef { id: id.clone(), domain: Some(Domain::Clusterset) });
-            Some((id.clone(), Alias { target, redirected_by, ports: name.ports.clone(), is_ambiguous }))
+                && target
+                    != Some(ServiceRef {
+                        id: id.clone(),
+                        domain: Some(Domain::Clusterset),
+                    });
+            Some((
+                id.clone(),
+                Alias {
+                    target,
+                    redirected_by,
+                    ports: name.ports.clone(),
+                    is_ambiguous,
+                },
+            ))
         });
         Self(aliases.collect())
     }
 
     /// The alias that a resource means.
     pub(crate) fn get(&self, service: &ServiceRef) -> Option<&Alias> {
-        self.0.get(&service.id).filter(|alias| match service.domain {
-            None => !alias.is_ambiguous,
-            Some(domain) => domain == Domain::Cluster,
-        })
+        self.0
+            .get(&service.id)
+            .filter(|alias| match service.domain {
+                None => !alias.is_ambiguous,
+                Some(domain) => domain == Domain::Cluster,
+            })
     }
 
     /// Replaces the aliases among the destinations of VirtualServices.
@@ -107,12 +134,14 @@ impl Aliases {
             };
             (!means_entry && alias.serves(namespace, settings)).then_some(alias)
         };
-        let with_alias = objects
-            .virtual_services
-            .iter()
-            .filter(|(key, service)| service.destinations().any(|to| find(&key.namespace, to).is_some()));
-        let with_alias: Vec<_> =
-            with_alias.map(|(key, service)| (key.clone(), Arc::clone(service))).collect();
+        let with_alias = objects.virtual_services.iter().filter(|(key, service)| {
+            service
+                .destinations()
+                .any(|to| find(&key.namespace, to).is_some())
+        });
+        let with_alias: Vec<_> = with_alias
+            .map(|(key, service)| (key.clone(), Arc::clone(service)))
+            .collect();
         for (key, mut service) in with_alias {
             for to in Arc::make_mut(&mut service).destinations_mut() {
                 if let Some(alias) = find(&key.namespace, to) {
@@ -132,8 +161,15 @@ impl Aliases {
     ) -> BTreeSet<(ServiceId, Option<String>)> {
         let mut hosts = BTreeSet::new();
         for (key, entry) in &objects.service_entries {
-            for id in entry.hosts.iter().filter_map(Hostname::id).filter(|id| self.0.contains_key(id)) {
-                let scope = settings.is_local_entry(&key.namespace).then(|| key.namespace.to_string());
+            for id in entry
+                .hosts
+                .iter()
+                .filter_map(Hostname::id)
+                .filter(|id| self.0.contains_key(id))
+            {
+                let scope = settings
+                    .is_local_entry(&key.namespace)
+                    .then(|| key.namespace.to_string());
                 hosts.insert((id, scope));
             }
         }
@@ -146,8 +182,13 @@ impl Aliases {
 fn declared_names(objects: &LocalObjects, root: &RootNamespaces) -> BTreeSet<ServiceId> {
     let mut names = BTreeSet::new();
     for (key, entry) in &objects.service_entries {
-        for (domain, id) in entry.hosts.iter().filter_map(|host| service_named(host.as_str())) {
-            let is_trusted = *id.namespace.as_str() == *key.namespace || root.contains(&key.namespace);
+        for (domain, id) in entry
+            .hosts
+            .iter()
+            .filter_map(|host| service_named(host.as_str()))
+        {
+            let is_trusted =
+                *id.namespace.as_str() == *key.namespace || root.contains(&key.namespace);
             if domain == Domain::Cluster && is_trusted {
                 names.insert(id);
             }
@@ -166,16 +207,29 @@ fn target<'a>(
     for _ in 0..MAX_CHAIN {
         let Some((domain, id)) = service_named(&name.host) else {
             redirected_by.insert(owner);
-            let host =
-                Hostname::try_from(name.host.clone()).ok().filter(|host| host.as_str().contains('.'))?;
-            return Some(ServiceRef { id: host.id()?, domain: Some(Domain::External) });
+            let host = Hostname::try_from(name.host.clone())
+                .ok()
+                .filter(|host| host.as_str().contains('.'))?;
+            return Some(ServiceRef {
+                id: host.id()?,
+                domain: Some(Domain::External),
+            });
         };
         if id.namespace != owner {
             redirected_by.insert(std::mem::replace(&mut owner, id.namespace.clone()));
         }
-        match mesh.services.get(&id).and_then(|service| service.external_name.as_ref()) {
+        match mesh
+            .services
+            .get(&id)
+            .and_then(|service| service.external_name.as_ref())
+        {
             Some(next) if domain == Domain::Cluster => name = next,
-            _ => return Some(ServiceRef { id, domain: Some(domain) }),
+            _ => {
+                return Some(ServiceRef {
+                    id,
+                    domain: Some(domain),
+                });
+            }
         }
     }
     None

@@ -38,18 +38,28 @@ pub(super) type ServiceSizes = BTreeMap<(Domain, ServiceId), (usize, usize)>;
 /// Endpoints are rounded up to a power of two, so that few of their changes cause a new estimate.
 pub(super) fn service_sizes(mesh: &MeshObjects, imports: &Imports) -> ServiceSizes {
     let local = mesh.services.iter().flat_map(|(id, service)| {
-        service.ports.iter().map(move |port| (Domain::Cluster, id, port.endpoints.len()))
+        service
+            .ports
+            .iter()
+            .map(move |port| (Domain::Cluster, id, port.endpoints.len()))
     });
-    let imported =
-        imports.iter().map(|(id, import)| (Domain::Clusterset, &id.service, import.port.endpoints().count()));
+    let imported = imports.iter().map(|(id, import)| {
+        (
+            Domain::Clusterset,
+            &id.service,
+            import.port.endpoints().count(),
+        )
+    });
     let mut sizes = ServiceSizes::new();
     for (domain, id, endpoints) in local.chain(imported) {
         let (ports, most) = sizes.entry((domain, id.clone())).or_default();
         (*ports, *most) = (*ports + 1, endpoints.next_power_of_two().max(*most));
     }
     // The routes for an ExternalName Service apply only to the ports that it lists.
-    let aliases =
-        mesh.services.iter().filter_map(|(id, service)| Some((id, service.external_name.as_ref()?)));
+    let aliases = mesh
+        .services
+        .iter()
+        .filter_map(|(id, service)| Some((id, service.external_name.as_ref()?)));
     sizes.extend(aliases.map(|(id, name)| ((Domain::Cluster, id.clone()), (name.ports.len(), 0))));
     sizes
 }
@@ -69,7 +79,10 @@ pub(crate) fn size(json: serde_json::Result<Vec<u8>>) -> usize {
 
 fn requires_mtls(rule: &DestinationRule) -> bool {
     rule.policies().any(|policy| {
-        matches!(policy.tls, Some(TlsMode::Mesh | TlsMode::MeshWithSni(_) | TlsMode::MeshWithNames { .. }))
+        matches!(
+            policy.tls,
+            Some(TlsMode::Mesh | TlsMode::MeshWithSni(_) | TlsMode::MeshWithNames { .. })
+        )
     })
 }
 
@@ -83,15 +96,26 @@ fn tcp_timeouts(rule: &DestinationRule, settings: &MeshSettings) -> usize {
     if rule.tcp_timeouts(settings.semantics) == TcpTimeouts::default() {
         return 0;
     }
-    if rule.selector.is_empty() { NARROW_LISTENERS } else { WIDE_LISTENERS }
+    if rule.selector.is_empty() {
+        NARROW_LISTENERS
+    } else {
+        WIDE_LISTENERS
+    }
 }
 
 /// The listeners for the hosts of a Sidecar. Sidecars with the same hosts share them.
 pub(super) fn sidecar(sidecar: &Sidecar) -> usize {
-    let Some(hosts) = &sidecar.hosts else { return 0 };
-    let is_wide =
-        |host: &EgressHost| host.namespace == EgressNamespace::Any && host.host.as_str().starts_with('*');
-    let listeners = if hosts.iter().any(is_wide) { WIDE_LISTENERS } else { NARROW_LISTENERS };
+    let Some(hosts) = &sidecar.hosts else {
+        return 0;
+    };
+    let is_wide = |host: &EgressHost| {
+        host.namespace == EgressNamespace::Any && host.host.as_str().starts_with('*')
+    };
+    let listeners = if hosts.iter().any(is_wide) {
+        WIDE_LISTENERS
+    } else {
+        NARROW_LISTENERS
+    };
     listeners + EGRESS_HOST * (hosts.len() + sidecar.excluded.len())
 }
 
@@ -110,9 +134,15 @@ impl EntrySize<'_> {
         let hosts = self.entry.hosts.len();
         let mut costs = vec![self.backends(hosts, 1, false)];
         if let Ok(owner) = self.key.namespace.parse() {
-            let rules = self.entry.hosts.iter().flat_map(|host| root_rules.usable(host.as_str(), &owner));
+            let rules = self
+                .entry
+                .hosts
+                .iter()
+                .flat_map(|host| root_rules.usable(host.as_str(), &owner));
             costs
-                .extend(rules.map(|it| self.backends(1, 1 + it.rule.subsets.len(), requires_mtls(&it.rule))));
+                .extend(rules.map(|it| {
+                    self.backends(1, 1 + it.rule.subsets.len(), requires_mtls(&it.rule))
+                }));
         }
         sum(costs)
     }
@@ -120,16 +150,23 @@ impl EntrySize<'_> {
     /// Each port of each host is a backend, and a cluster under its name and under each single address. The hosts share the endpoints,
     /// unless mTLS puts the host into their SNI.
     fn backends(self, hosts: usize, subsets: usize, requires_mtls: bool) -> usize {
-        let Self { entry, endpoints, .. } = self;
-        let has_mtls = requires_mtls || (entry.is_internal && entry.resolution == Resolution::Static);
+        let Self {
+            entry, endpoints, ..
+        } = self;
+        let has_mtls =
+            requires_mtls || (entry.is_internal && entry.resolution == Resolution::Static);
         let of_endpoints = if has_mtls {
             product([endpoints, MTLS_ENDPOINT + entry.names.len()])
         } else {
             endpoints / SHARED_ENDPOINTS
         };
-        let cluster = BACKEND + of_endpoints + entry.names.len() + entry.addresses.len() / SHARED_ENDPOINTS;
+        let cluster =
+            BACKEND + of_endpoints + entry.names.len() + entry.addresses.len() / SHARED_ENDPOINTS;
         let clusters = product([hosts, subsets + entry.single_addresses().count(), cluster]);
-        product([entry.ports.len().max(1), sum([clusters, product([subsets, endpoints, 2])])])
+        product([
+            entry.ports.len().max(1),
+            sum([clusters, product([subsets, endpoints, 2])]),
+        ])
     }
 }
 
@@ -157,7 +194,11 @@ impl<'a> Targets<'a> {
     ) -> Self {
         let mut external: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (key, entry) in &objects.service_entries {
-            let size = EntrySize { key, entry, endpoints: endpoints.get(key).copied().unwrap_or_default() };
+            let size = EntrySize {
+                key,
+                entry,
+                endpoints: endpoints.get(key).copied().unwrap_or_default(),
+            };
             let mut names: BTreeMap<String, usize> = BTreeMap::new();
             for name in entry.hosts.iter().flat_map(|host| host.covering()) {
                 *names.entry(name.to_string()).or_default() += 1;
@@ -193,21 +234,32 @@ impl<'a> Targets<'a> {
 
     /// The ServiceEntries for a name that a namespace gets.
     fn entries(&self, name: &str, namespace: &str) -> impl Iterator<Item = (EntrySize<'a>, usize)> {
-        self.external.get(name).into_iter().flatten().copied().filter(
-            move |(EntrySize { key, entry, .. }, _)| {
+        self.external
+            .get(name)
+            .into_iter()
+            .flatten()
+            .copied()
+            .filter(move |(EntrySize { key, entry, .. }, _)| {
                 *key.namespace == *namespace
                     || (self.counts_foreign
                         && !self.settings.is_local_entry(&key.namespace)
                         && entry.clients.includes(Some(namespace)))
-            },
-        )
+            })
     }
 
     /// Each subset of each port is a backend, for each namespace in `exportTo`. A Service has one backend for each port anyway.
     pub(super) fn destination_rule(&self, key: &ObjectKey, rule: &DestinationRule) -> usize {
-        let exports = if self.settings.semantics.is_istio() { rule.clients.listed().count() } else { 0 };
+        let exports = if self.settings.semantics.is_istio() {
+            rule.clients.listed().count()
+        } else {
+            0
+        };
         let copies = product([1 + rule.subsets.len(), exports.max(1)]);
-        let policy = rule.policies().map(|policy| size(serde_json::to_vec(policy))).max().unwrap_or_default();
+        let policy = rule
+            .policies()
+            .map(|policy| size(serde_json::to_vec(policy)))
+            .max()
+            .unwrap_or_default();
         let (name, services): (_, Vec<_>) = match &rule.host {
             RuleHost::Service(service) => (
                 service.external_id().map(|id| Domain::External.host(&id)),
@@ -217,26 +269,42 @@ impl<'a> Targets<'a> {
             RuleHost::Wildcard(host) => {
                 let suffix = host.as_str().trim_start_matches('*');
                 let below = self.services.iter().filter(|((domain, id), _)| {
-                    self.counts(id.namespace.as_str(), &key.namespace) && domain.host(id).ends_with(suffix)
+                    self.counts(id.namespace.as_str(), &key.namespace)
+                        && domain.host(id).ends_with(suffix)
                 });
-                (Some(host.to_string()), below.map(|(_, size)| *size).collect())
+                (
+                    Some(host.to_string()),
+                    below.map(|(_, size)| *size).collect(),
+                )
             }
         };
         // An endpoint of another cluster can get a copy of the names.
-        let has_names = rule.policies().any(|it| matches!(it.tls, Some(TlsMode::MeshWithNames { .. })));
+        let has_names = rule
+            .policies()
+            .any(|it| matches!(it.tls, Some(TlsMode::MeshWithNames { .. })));
         let endpoint = if has_names { 2 + policy } else { 2 };
-        let of_services = services
-            .into_iter()
-            .map(|(ports, endpoints)| product([ports, copies - 1, BACKEND + policy + endpoint * endpoints]));
+        let of_services = services.into_iter().map(|(ports, endpoints)| {
+            product([ports, copies - 1, BACKEND + policy + endpoint * endpoints])
+        });
         let name = name.unwrap_or_default();
         let of_entries = self.entries(&name, &key.namespace).map(|(size, hosts)| {
             let backends = size.backends(hosts, 1 + rule.subsets.len(), requires_mtls(rule));
             let policies = product([hosts, size.entry.ports.len(), copies, policy]);
             // The ServiceEntry has paid for the backends that a rule for all clients changes.
-            let is_for_all = rule.selector.is_empty() && exports == 0 && size.key.namespace == key.namespace;
-            let paid = if is_for_all { size.backends(hosts, 1, false) } else { 0 };
-            sum([product([backends, exports.max(1)]).saturating_sub(paid), policies])
+            let is_for_all =
+                rule.selector.is_empty() && exports == 0 && size.key.namespace == key.namespace;
+            let paid = if is_for_all {
+                size.backends(hosts, 1, false)
+            } else {
+                0
+            };
+            sum([
+                product([backends, exports.max(1)]).saturating_sub(paid),
+                policies,
+            ])
         });
-        sum(of_services.chain(of_entries).chain([tcp_timeouts(rule, self.settings)]))
+        sum(of_services
+            .chain(of_entries)
+            .chain([tcp_timeouts(rule, self.settings)]))
     }
 }

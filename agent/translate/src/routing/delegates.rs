@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_objects::{Delegation, ObjectKey, Table, VirtualService};
-use agent_policy::{Action, Clients, Forward, HeaderChanges, HttpMatch, HttpRoutes, HttpRule, Text};
+use agent_policy::{
+    Action, Clients, Forward, HeaderChanges, HttpMatch, HttpRoutes, HttpRule, Text,
+};
 
 use crate::analysis::{includes_path, includes_text};
 
@@ -22,9 +24,13 @@ pub(crate) fn with_delegates<'a>(
         return Cow::Borrowed(&service.routes);
     }
     let own = service.positions.iter().zip(&service.routes.rules);
-    let mut rules: Vec<(usize, HttpRule)> = own.map(|(position, rule)| (*position, rule.clone())).collect();
+    let mut rules: Vec<(usize, HttpRule)> = own
+        .map(|(position, rule)| (*position, rule.clone()))
+        .collect();
     for (delegation, delegate) in service.delegations.iter().zip(delegates(key, service, all)) {
-        let of_delegate = delegate.into_iter().flat_map(|delegate| &delegate.routes.rules);
+        let of_delegate = delegate
+            .into_iter()
+            .flat_map(|delegate| &delegate.routes.rules);
         let combined = of_delegate.filter_map(|rule| combine_rules(&delegation.rule, rule));
         rules.extend(combined.map(|rule| (delegation.position, rule)));
     }
@@ -47,7 +53,9 @@ pub(crate) fn delegates<'a>(
     let mut by_namespace: BTreeMap<Arc<str>, usize> = BTreeMap::new();
     let find = |Delegation { to, rule, .. }: &Delegation| {
         let Some(delegate) = all.get(to) else {
-            return Err(format!("there is no valid VirtualService {to}; create it or correct the name"));
+            return Err(format!(
+                "there is no valid VirtualService {to}; create it or correct the name"
+            ));
         };
         if !delegate.is_delegate() {
             return Err(format!(
@@ -60,7 +68,9 @@ pub(crate) fn delegates<'a>(
             ));
         }
         if let Clients::In(namespaces) = &delegate.routes.clients
-            && !namespaces.iter().any(|namespace| *namespace.as_str() == *key.namespace)
+            && !namespaces
+                .iter()
+                .any(|namespace| *namespace.as_str() == *key.namespace)
         {
             return Err(format!(
                 "exportTo of VirtualService {to} does not include {}: add it",
@@ -88,10 +98,17 @@ fn combine_rules(root: &HttpRule, rule: &HttpRule) -> Option<HttpRule> {
         ([], matches) | (matches, []) => matches.to_vec(),
         (roots, matches) => {
             let combine = |one: &HttpMatch| {
-                let combined: Vec<_> = roots.iter().filter_map(|root| combine_matches(root, one)).collect();
+                let combined: Vec<_> = roots
+                    .iter()
+                    .filter_map(|root| combine_matches(root, one))
+                    .collect();
                 (!combined.is_empty()).then_some(combined)
             };
-            matches.iter().map(combine).collect::<Option<Vec<_>>>()?.concat()
+            matches
+                .iter()
+                .map(combine)
+                .collect::<Option<Vec<_>>>()?
+                .concat()
         }
     };
     let action = match (&root.action, &rule.action) {
@@ -100,8 +117,16 @@ fn combine_rules(root: &HttpRule, rule: &HttpRule) -> Option<HttpRule> {
         }
         (_, action) => action.clone(),
     };
-    let names: Vec<&str> = [&root.name, &rule.name].into_iter().flatten().map(String::as_str).collect();
-    Some(HttpRule { name: (!names.is_empty()).then(|| names.join("-")), matches, action })
+    let names: Vec<&str> = [&root.name, &rule.name]
+        .into_iter()
+        .flatten()
+        .map(String::as_str)
+        .collect();
+    Some(HttpRule {
+        name: (!names.is_empty()).then(|| names.join("-")),
+        matches,
+        action,
+    })
 }
 
 /// `None` if `one` allows other requests than `root`.
@@ -109,15 +134,22 @@ fn combine_matches(root: &HttpMatch, one: &HttpMatch) -> Option<HttpMatch> {
     fn is_same<T: PartialEq>(a: Option<&T>, b: Option<&T>) -> bool {
         a.is_none() || b.is_none() || a == b
     }
-    let is_narrower =
-        |root: &Option<Text>, one: &Option<Text>| one.is_none() || includes_text(root.as_ref(), one.as_ref());
+    let is_narrower = |root: &Option<Text>, one: &Option<Text>| {
+        one.is_none() || includes_text(root.as_ref(), one.as_ref())
+    };
     let is_allowed = (one.path.is_none() || includes_path(root, one))
         && is_narrower(&root.scheme, &one.scheme)
         && is_narrower(&root.method, &one.method)
         && is_narrower(&root.authority, &one.authority)
         && is_same(root.port.as_ref(), one.port.as_ref())
-        && is_same(root.client_namespace.as_ref(), one.client_namespace.as_ref())
-        && root.client_labels.iter().all(|(name, value)| is_same(Some(value), one.client_labels.get(name)));
+        && is_same(
+            root.client_namespace.as_ref(),
+            one.client_namespace.as_ref(),
+        )
+        && root
+            .client_labels
+            .iter()
+            .all(|(name, value)| is_same(Some(value), one.client_labels.get(name)));
     let path = if one.path.is_some() { one } else { root };
     is_allowed.then(|| HttpMatch {
         path: path.path.clone(),
@@ -128,8 +160,16 @@ fn combine_matches(root: &HttpMatch, one: &HttpMatch) -> Option<HttpMatch> {
         headers: [root.headers.as_slice(), &one.headers].concat(),
         query: [root.query.as_slice(), &one.query].concat(),
         port: one.port.or(root.port),
-        client_namespace: one.client_namespace.clone().or_else(|| root.client_namespace.clone()),
-        client_labels: root.client_labels.clone().into_iter().chain(one.client_labels.clone()).collect(),
+        client_namespace: one
+            .client_namespace
+            .clone()
+            .or_else(|| root.client_namespace.clone()),
+        client_labels: root
+            .client_labels
+            .clone()
+            .into_iter()
+            .chain(one.client_labels.clone())
+            .collect(),
     })
 }
 

@@ -46,11 +46,17 @@ impl RouteHosts {
         imports: &Imports,
         semantics: Semantics,
     ) -> Self {
-        let with_tcp = mesh.services.iter().filter(|(_, service)| !service.ports.is_empty());
+        let with_tcp = mesh
+            .services
+            .iter()
+            .filter(|(_, service)| !service.ports.is_empty());
         let local = with_tcp.map(|(id, _)| (Domain::Cluster, id));
         let imported = imports.keys().map(|id| (Domain::Clusterset, &id.service));
-        let implied =
-            if semantics.is_istio() { implied_hosts(objects, mesh, imports) } else { BTreeMap::new() };
+        let implied = if semantics.is_istio() {
+            implied_hosts(objects, mesh, imports)
+        } else {
+            BTreeMap::new()
+        };
         Self {
             covered: covered_services(objects, local.chain(imported)),
             aliases: Aliases::new(mesh, imports),
@@ -64,14 +70,20 @@ pub(super) fn covered_services<'a>(
     objects: &LocalObjects,
     services: impl Iterator<Item = (Domain, &'a ServiceId)>,
 ) -> CoveredServices {
-    let parents = objects.virtual_services.values().flat_map(|service| &service.routes.parents);
-    let mut covered: CoveredServices =
-        parents.filter_map(|parent| Some((parent.service.service_wildcard()?, BTreeSet::new()))).collect();
+    let parents = objects
+        .virtual_services
+        .values()
+        .flat_map(|service| &service.routes.parents);
+    let mut covered: CoveredServices = parents
+        .filter_map(|parent| Some((parent.service.service_wildcard()?, BTreeSet::new())))
+        .collect();
     if covered.is_empty() {
         return covered;
     }
     for (domain, id) in services {
-        let Ok(host) = Hostname::try_from(domain.host(id)) else { continue };
+        let Ok(host) = Hostname::try_from(domain.host(id)) else {
+            continue;
+        };
         for wildcard in host.covering() {
             if let Some(services) = covered.get_mut(&wildcard) {
                 services.insert((domain, id.clone()));
@@ -87,29 +99,49 @@ fn implied_hosts(
     imports: &Imports,
 ) -> BTreeMap<ObjectKey, ImpliedHosts> {
     let namespaces = LazyCell::new(|| {
-        let services = mesh.services.keys().chain(imports.keys().map(|id| &id.service));
-        services.map(|id| &id.namespace).chain(mesh.namespaces.keys()).collect::<BTreeSet<&Namespace>>()
+        let services = mesh
+            .services
+            .keys()
+            .chain(imports.keys().map(|id| &id.service));
+        services
+            .map(|id| &id.namespace)
+            .chain(mesh.namespaces.keys())
+            .collect::<BTreeSet<&Namespace>>()
     });
-    let is_external = |key: &ObjectKey, service: &VirtualService, host: &ServiceRef| match host.domain {
-        Some(domain) => domain == Domain::External && host.service_wildcard().is_none(),
-        // `example.com` has the form of a Service in another namespace.
-        None => {
-            *host.id.namespace.as_str() != *key.namespace
-                && !namespaces.contains(&host.id.namespace)
-                && service.destinations().all(|to| to.service.id != host.id)
-        }
-    };
-    let implied = objects.virtual_services.iter().filter_map(|(key, service)| {
-        let all = || service.routes.parents.iter().map(|parent| &parent.service);
-        let hosts: Vec<_> = all().filter(|host| is_external(key, service, host)).cloned().collect();
-        if hosts.is_empty() {
-            return None;
-        }
-        let local = all().filter(|host| matches!(host.domain, None | Some(Domain::Cluster)));
-        let ports = local.filter_map(|host| mesh.services.get(&host.id)).flat_map(|service| &service.ports);
-        let http = ports.filter(|port| matches!(port.app, AppProtocol::Http | AppProtocol::Http2));
-        let ports = http.map(|port| port.port).take(MAX_IMPLIED_PORTS).chain([HTTP_PORT]).collect();
-        Some((key.clone(), ImpliedHosts { hosts, ports }))
-    });
+    let is_external =
+        |key: &ObjectKey, service: &VirtualService, host: &ServiceRef| match host.domain {
+            Some(domain) => domain == Domain::External && host.service_wildcard().is_none(),
+            // `example.com` has the form of a Service in another namespace.
+            None => {
+                *host.id.namespace.as_str() != *key.namespace
+                    && !namespaces.contains(&host.id.namespace)
+                    && service.destinations().all(|to| to.service.id != host.id)
+            }
+        };
+    let implied = objects
+        .virtual_services
+        .iter()
+        .filter_map(|(key, service)| {
+            let all = || service.routes.parents.iter().map(|parent| &parent.service);
+            let hosts: Vec<_> = all()
+                .filter(|host| is_external(key, service, host))
+                .cloned()
+                .collect();
+            if hosts.is_empty() {
+                return None;
+            }
+            let local = all().filter(|host| matches!(host.domain, None | Some(Domain::Cluster)));
+            let ports = local
+                .filter_map(|host| mesh.services.get(&host.id))
+                .flat_map(|service| &service.ports);
+            let http =
+                ports.filter(|port| matches!(port.app, AppProtocol::Http | AppProtocol::Http2));
+            let ports = http
+                .map(|port| port.port)
+                .take(MAX_IMPLIED_PORTS)
+                .chain([HTTP_PORT])
+                .collect();
+            Some((key.clone(), ImpliedHosts { hosts, ports }))
+        });
     implied.collect()
 }

@@ -39,7 +39,10 @@ impl Quota {
         cost: usize,
         factors: &str,
     ) -> Option<AnalysisFinding> {
-        let remaining = self.0.entry(Arc::clone(&key.namespace)).or_insert(NAMESPACE_QUOTA);
+        let remaining = self
+            .0
+            .entry(Arc::clone(&key.namespace))
+            .or_insert(NAMESPACE_QUOTA);
         if let Some(rest) = remaining.checked_sub(cost) {
             *remaining = rest;
             return None;
@@ -74,7 +77,11 @@ impl Admission {
         imports: &Imports,
         settings: &MeshSettings,
     ) -> (Cow<'a, LocalObjects>, Vec<AnalysisFinding>) {
-        let Admitted { entries, endpoints, mut findings } = admit_entries(objects, mesh, imports, settings);
+        let Admitted {
+            entries,
+            endpoints,
+            mut findings,
+        } = admit_entries(objects, mesh, imports, settings);
         let mut objects = Cow::Borrowed(objects);
         if entries != objects.service_entries {
             objects.to_mut().service_entries = entries;
@@ -91,7 +98,9 @@ impl Admission {
         let rejected = self.0.get(input, |(objects, services, endpoints)| {
             let sidecars = sidecars_over_quota(objects, settings).into_iter();
             let targets = Targets::new(objects, services, endpoints, settings);
-            sidecars.chain(over_quota(objects, &targets, &settings.root)).collect()
+            sidecars
+                .chain(over_quota(objects, &targets, &settings.root))
+                .collect()
         });
         for (finding, remedy) in rejected.iter() {
             remedy.apply(objects.to_mut(), finding.kind, &finding.key);
@@ -102,9 +111,15 @@ impl Admission {
 }
 
 /// Only the first Sidecar of a namespace with a list of hosts pays for the list.
-fn sidecars_over_quota(objects: &LocalObjects, settings: &MeshSettings) -> Vec<(AnalysisFinding, Remedy)> {
-    let mut sidecars: Vec<_> =
-        objects.sidecars.iter().filter(|(key, _)| !settings.root.contains(&key.namespace)).collect();
+fn sidecars_over_quota(
+    objects: &LocalObjects,
+    settings: &MeshSettings,
+) -> Vec<(AnalysisFinding, Remedy)> {
+    let mut sidecars: Vec<_> = objects
+        .sidecars
+        .iter()
+        .filter(|(key, _)| !settings.root.contains(&key.namespace))
+        .collect();
     sidecars.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
     let (mut quota, mut paid, mut findings) = (Quota::default(), BTreeSet::new(), Vec::new());
     for (key, sidecar) in sidecars {

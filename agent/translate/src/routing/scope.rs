@@ -25,21 +25,51 @@ pub(crate) struct Attached<'a> {
 }
 
 impl<'a> Attached<'a> {
-    pub(crate) fn virtual_service(key: &'a ObjectKey, service: &VirtualService, routes: HttpRoutes) -> Self {
-        let tls = service.tls.iter().flat_map(|TlsRule { hosts, port, to, client }| {
-            hosts.iter().map(|host| {
-                let ports = port.iter().copied().collect();
-                (Some(host.clone()), TcpRule { ports, to: to.clone(), client: client.clone() })
-            })
-        });
+    pub(crate) fn virtual_service(
+        key: &'a ObjectKey,
+        service: &VirtualService,
+        routes: HttpRoutes,
+    ) -> Self {
+        let tls = service.tls.iter().flat_map(
+            |TlsRule {
+                 hosts,
+                 port,
+                 to,
+                 client,
+             }| {
+                hosts.iter().map(|host| {
+                    let ports = port.iter().copied().collect();
+                    (
+                        Some(host.clone()),
+                        TcpRule {
+                            ports,
+                            to: to.clone(),
+                            client: client.clone(),
+                        },
+                    )
+                })
+            },
+        );
         let streams = tls.chain(service.tcp.iter().map(|rule| (None, rule.clone())));
         let source = Source::new(RouteKind::VirtualService.as_str(), key);
         let streams = streams.map(|(sni, rule)| {
             let clients = Clients::All.within(rule.client.namespace.as_ref());
-            StreamRule { source: source.clone(), clients, sni, rule }
+            StreamRule {
+                source: source.clone(),
+                clients,
+                sni,
+                rule,
+            }
         });
         let (kind, routes) = (RouteKind::VirtualService, routes.into());
-        Self { key, kind, routes, ports: None, streams: streams.collect(), wildcard: None }
+        Self {
+            key,
+            kind,
+            routes,
+            ports: None,
+            streams: streams.collect(),
+            wildcard: None,
+        }
     }
 
     /// Whether it is in the namespace of the service or in a root namespace.
@@ -54,7 +84,9 @@ impl<'a> Attached<'a> {
     /// Other resources cannot redirect the requests of other namespaces, except with Istio's semantics.
     fn clients(&self, owner: &str, settings: &MeshSettings) -> Clients {
         match (self.kind, self.is_trusted(owner, settings)) {
-            (RouteKind::VirtualService, is_trusted) if is_trusted || settings.semantics.is_istio() => {
+            (RouteKind::VirtualService, is_trusted)
+                if is_trusted || settings.semantics.is_istio() =>
+            {
                 self.routes.clients.clone()
             }
             (_, true) => Clients::All,
@@ -64,44 +96,67 @@ impl<'a> Attached<'a> {
 }
 
 /// The HTTP routes for a service in the namespace `owner`.
-pub(crate) fn http(resources: &[Attached<'_>], owner: &str, settings: &MeshSettings) -> Vec<ServiceRoutes> {
+pub(crate) fn http(
+    resources: &[Attached<'_>],
+    owner: &str,
+    settings: &MeshSettings,
+) -> Vec<ServiceRoutes> {
     let (mut claimed, mut has_default) = (BTreeSet::new(), false);
     // A resource for all clients hides those with a less specific host.
-    let for_all = resources.iter().filter(|resource| resource.clients(owner, settings) == Clients::All);
+    let for_all = resources
+        .iter()
+        .filter(|resource| resource.clients(owner, settings) == Clients::All);
     let most_specific = for_all.map(|resource| resource.wildcard).min();
     let applies = |resource: &&Attached<'_>| {
-        !resource.routes.rules.is_empty() && most_specific.is_none_or(|limit| resource.wildcard <= limit)
+        !resource.routes.rules.is_empty()
+            && most_specific.is_none_or(|limit| resource.wildcard <= limit)
     };
-    let scoped = by_precedence(resources).filter(applies).filter_map(|resource| {
-        let mut clients = resource.clients(owner, settings);
-        let is_exclusive = resource.kind == RouteKind::VirtualService && settings.semantics.is_istio();
-        // In Istio, a sidecar follows one VirtualService for each host, and prefers that of its namespace.
-        if is_exclusive {
-            let mut namespaces =
-                if let Clients::In(listed) = &clients { listed.clone() } else { resource.namespace() };
-            namespaces.retain(|namespace| claimed.insert(namespace.clone()));
-            if clients != Clients::All || std::mem::replace(&mut has_default, true) {
-                clients = Clients::In(Some(namespaces).filter(|namespaces| !namespaces.is_empty())?);
+    let scoped = by_precedence(resources)
+        .filter(applies)
+        .filter_map(|resource| {
+            let mut clients = resource.clients(owner, settings);
+            let is_exclusive =
+                resource.kind == RouteKind::VirtualService && settings.semantics.is_istio();
+            // In Istio, a sidecar follows one VirtualService for each host, and prefers that of its namespace.
+            if is_exclusive {
+                let mut namespaces = if let Clients::In(listed) = &clients {
+                    listed.clone()
+                } else {
+                    resource.namespace()
+                };
+                namespaces.retain(|namespace| claimed.insert(namespace.clone()));
+                if clients != Clients::All || std::mem::replace(&mut has_default, true) {
+                    clients =
+                        Clients::In(Some(namespaces).filter(|namespaces| !namespaces.is_empty())?);
+                }
             }
-        }
-        Some(ServiceRoutes {
-            // In the Gateway API, the routes in the namespace of a client replace those of the service.
-            replaces_others: (is_exclusive || resource.kind != RouteKind::VirtualService)
-                && clients != Clients::All,
-            clients,
-            ports: resource.ports.clone(),
-            ..ServiceRoutes::new(resource.kind, resource.key, Arc::clone(&resource.routes))
-        })
-    });
+            Some(ServiceRoutes {
+                // In the Gateway API, the routes in the namespace of a client replace those of the service.
+                replaces_others: (is_exclusive || resource.kind != RouteKind::VirtualService)
+                    && clients != Clients::All,
+                clients,
+                ports: resource.ports.clone(),
+                ..ServiceRoutes::new(resource.kind, resource.key, Arc::clone(&resource.routes))
+            })
+        });
     scoped.collect()
 }
 
 /// The TCP and TLS routes for an external service, by precedence.
-pub(crate) fn streams(resources: &[Attached<'_>], owner: &str, settings: &MeshSettings) -> Vec<StreamRule> {
+pub(crate) fn streams(
+    resources: &[Attached<'_>],
+    owner: &str,
+    settings: &MeshSettings,
+) -> Vec<StreamRule> {
     let scoped = by_precedence(resources).flat_map(|resource| {
         resource.streams.iter().map(|stream| {
-            let clients = resource.clients(owner, settings).within(stream.rule.client.namespace.as_ref());
-            StreamRule { clients, ..stream.clone() }
+            let clients = resource
+                .clients(owner, settings)
+                .within(stream.rule.client.namespace.as_ref());
+            StreamRule {
+                clients,
+                ..stream.clone()
+            }
         })
     });
     scoped.collect()
@@ -116,17 +171,27 @@ pub(crate) fn service_streams(
     if settings.semantics.is_istio() {
         return streams(resources, owner, settings);
     }
-    let mut trusted: Vec<_> =
-        resources.iter().filter(|resource| resource.is_trusted(owner, settings)).collect();
+    let mut trusted: Vec<_> = resources
+        .iter()
+        .filter(|resource| resource.is_trusted(owner, settings))
+        .collect();
     trusted.sort_by_key(|resource| (resource.wildcard, &resource.routes.created, resource.key));
-    trusted.into_iter().flat_map(|resource| resource.streams.clone()).collect()
+    trusted
+        .into_iter()
+        .flat_map(|resource| resource.streams.clone())
+        .collect()
 }
 
 /// Resources with a more specific host come first, then those with `exportTo`, then older ones.
 fn by_precedence<'r, 'a>(resources: &'r [Attached<'a>]) -> impl Iterator<Item = &'r Attached<'a>> {
     let mut sorted: Vec<_> = resources.iter().collect();
     sorted.sort_by_key(|resource| {
-        (resource.wildcard, resource.routes.clients == Clients::All, &resource.routes.created, resource.key)
+        (
+            resource.wildcard,
+            resource.routes.clients == Clients::All,
+            &resource.routes.created,
+            resource.key,
+        )
     });
     sorted.into_iter()
 }

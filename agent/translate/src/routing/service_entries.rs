@@ -17,7 +17,8 @@ use super::scope::Attached;
 use crate::MeshSettings;
 
 /// The ServiceEntries of each host, the oldest first.
-pub(crate) type Entries<'a> = BTreeMap<ServiceId, Vec<(&'a ObjectKey, &'a Hostname, &'a Arc<ServiceEntry>)>>;
+pub(crate) type Entries<'a> =
+    BTreeMap<ServiceId, Vec<(&'a ObjectKey, &'a Hostname, &'a Arc<ServiceEntry>)>>;
 
 pub(crate) fn entries(objects: &LocalObjects) -> Entries<'_> {
     let mut entries = Entries::new();
@@ -42,7 +43,12 @@ pub(crate) fn hosts(
 ) -> BTreeMap<ServiceId, Vec<Arc<ExternalHost>>> {
     let mut by_host: BTreeMap<ServiceId, Vec<Attached<'_>>> = BTreeMap::new();
     for resource in virtual_services {
-        for id in resource.routes.parents.iter().filter_map(|parent| parent.service.external_id()) {
+        for id in resource
+            .routes
+            .parents
+            .iter()
+            .filter_map(|parent| parent.service.external_id())
+        {
             by_host.entry(id).or_default().push(resource.clone());
         }
     }
@@ -51,17 +57,25 @@ pub(crate) fn hosts(
         .service_entries
         .iter()
         .map(|(key, entry)| {
-            let workloads = selected(&objects.workload_entries, key, entry, |workload| &workload.labels);
+            let workloads = selected(&objects.workload_entries, key, entry, |workload| {
+                &workload.labels
+            });
             (key, workloads.into_iter().cloned().collect())
         })
         .collect();
     let host = |kind, &(key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
         let is_local = settings.is_local_entry(&key.namespace);
-        let mut names = host.covering().filter(|name| name == host || settings.semantics.is_istio());
-        let resources = names.find_map(|name| by_host.get(&name.id()?)).into_iter().chain(by_entry.get(key));
+        let mut names = host
+            .covering()
+            .filter(|name| name == host || settings.semantics.is_istio());
+        let resources = names
+            .find_map(|name| by_host.get(&name.id()?))
+            .into_iter()
+            .chain(by_entry.get(key));
         // The routes of other namespaces apply only to clients that do not get a local entry.
-        let resources =
-            resources.flatten().filter(|resource| !is_local || resource.is_trusted(&key.namespace, settings));
+        let resources = resources
+            .flatten()
+            .filter(|resource| !is_local || resource.is_trusted(&key.namespace, settings));
         let resources: Vec<_> = resources.cloned().collect();
         Some(Arc::new(ExternalHost {
             source: Source::new(kind, key),
@@ -80,13 +94,28 @@ pub(crate) fn hosts(
     };
     let mut hosts: BTreeMap<_, Vec<_>> = entries(objects)
         .into_iter()
-        .map(|(id, entries)| (id, entries.iter().filter_map(|entry| host("ServiceEntry", entry)).collect()))
+        .map(|(id, entries)| {
+            (
+                id,
+                entries
+                    .iter()
+                    .filter_map(|entry| host("ServiceEntry", entry))
+                    .collect(),
+            )
+        })
         .collect();
-    for resource in virtual_services.iter().filter(|resource| !resource.routes.rules.is_empty()) {
-        let Some(implied) = route_hosts.implied.get(resource.key) else { continue };
+    for resource in virtual_services
+        .iter()
+        .filter(|resource| !resource.routes.rules.is_empty())
+    {
+        let Some(implied) = route_hosts.implied.get(resource.key) else {
+            continue;
+        };
         for (id, name, entry) in implied_entries(implied, &resource.routes.clients) {
             hosts.entry(id).or_insert_with(|| {
-                host(resource.kind.as_str(), &(resource.key, &name, &entry)).into_iter().collect()
+                host(resource.kind.as_str(), &(resource.key, &name, &entry))
+                    .into_iter()
+                    .collect()
             });
         }
     }
@@ -121,29 +150,43 @@ fn implied_entries(
 /// The routes of the Gateway API, by the ServiceEntries that are their parents.
 fn routes_of_entries(objects: &LocalObjects) -> BTreeMap<ObjectKey, Vec<Attached<'_>>> {
     let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    let http =
-        objects.http_routes.iter().map(|(key, it)| (RouteKind::Http, key, &it.routes, &it.service_entries));
-    let grpc =
-        objects.grpc_routes.iter().map(|(key, it)| (RouteKind::Grpc, key, &it.routes, &it.service_entries));
+    let http = objects
+        .http_routes
+        .iter()
+        .map(|(key, it)| (RouteKind::Http, key, &it.routes, &it.service_entries));
+    let grpc = objects
+        .grpc_routes
+        .iter()
+        .map(|(key, it)| (RouteKind::Grpc, key, &it.routes, &it.service_entries));
     for (kind, key, routes, parents) in http.chain(grpc) {
         for parent in parents {
             let (routes, ports) = (routes.clone().into(), parent.port.map(|port| [port].into()));
-            all.entry(entry_key(key, parent)).or_default().push(Attached {
-                key,
-                kind,
-                routes,
-                ports,
-                streams: Vec::new(),
-                wildcard: None,
-            });
+            all.entry(entry_key(key, parent))
+                .or_default()
+                .push(Attached {
+                    key,
+                    kind,
+                    routes,
+                    ports,
+                    streams: Vec::new(),
+                    wildcard: None,
+                });
         }
     }
-    let tls = objects.tls_routes.iter().map(|(key, route)| ("TLSRoute", key, &route.0));
-    for (kind, key, route) in
-        tls.chain(objects.tcp_routes.iter().map(|(key, route)| ("TCPRoute", key, &route.0)))
-    {
+    let tls = objects
+        .tls_routes
+        .iter()
+        .map(|(key, route)| ("TLSRoute", key, &route.0));
+    for (kind, key, route) in tls.chain(
+        objects
+            .tcp_routes
+            .iter()
+            .map(|(key, route)| ("TCPRoute", key, &route.0)),
+    ) {
         for parent in &route.service_entries {
-            all.entry(entry_key(key, parent)).or_default().push(stream_route(kind, key, route, parent));
+            all.entry(entry_key(key, parent))
+                .or_default()
+                .push(stream_route(kind, key, route, parent));
         }
     }
     all
@@ -151,8 +194,14 @@ fn routes_of_entries(objects: &LocalObjects) -> BTreeMap<ObjectKey, Vec<Attached
 
 /// The ServiceEntry that a route names.
 pub(crate) fn entry_key(route: &ObjectKey, parent: &ParentRef) -> ObjectKey {
-    let namespace = parent.namespace.as_ref().map_or(&*route.namespace, |other| other.as_str());
-    ObjectKey { namespace: namespace.into(), name: parent.name.as_str().into() }
+    let namespace = parent
+        .namespace
+        .as_ref()
+        .map_or(&*route.namespace, |other| other.as_str());
+    ObjectKey {
+        namespace: namespace.into(),
+        name: parent.name.as_str().into(),
+    }
 }
 
 fn stream_route<'a>(
@@ -161,9 +210,22 @@ fn stream_route<'a>(
     route: &StreamRoute,
     parent: &ParentRef,
 ) -> Attached<'a> {
-    let to = route.to.iter().filter_map(|(to, weight)| Some((to.clone()?, *weight))).collect();
-    let rule = TcpRule { ports: parent.port.into_iter().collect(), to, client: ClientMatch::default() };
-    let names = route.hostnames.iter().cloned().map(Some).chain(route.hostnames.is_empty().then_some(None));
+    let to = route
+        .to
+        .iter()
+        .filter_map(|(to, weight)| Some((to.clone()?, *weight)))
+        .collect();
+    let rule = TcpRule {
+        ports: parent.port.into_iter().collect(),
+        to,
+        client: ClientMatch::default(),
+    };
+    let names = route
+        .hostnames
+        .iter()
+        .cloned()
+        .map(Some)
+        .chain(route.hostnames.is_empty().then_some(None));
     let streams = names
         .map(|sni| StreamRule {
             source: Source::new(kind, key),
@@ -173,15 +235,31 @@ fn stream_route<'a>(
         })
         .collect();
     let (parents, rules, created) = (Vec::new(), Vec::new(), route.created.clone());
-    let routes =
-        HttpRoutes { parents, clients: Clients::All, rules, order: Order::AsWritten, created }.into();
-    Attached { key, kind: RouteKind::Http, routes, ports: None, streams, wildcard: None }
+    let routes = HttpRoutes {
+        parents,
+        clients: Clients::All,
+        rules,
+        order: Order::AsWritten,
+        created,
+    }
+    .into();
+    Attached {
+        key,
+        kind: RouteKind::Http,
+        routes,
+        ports: None,
+        streams,
+        wildcard: None,
+    }
 }
 
 /// What sidecars may connect to.
 pub(crate) fn sidecars(objects: &LocalObjects, settings: &MeshSettings) -> Sidecars {
-    let mut sidecars =
-        Sidecars { root: settings.root.clone(), semantics: settings.semantics, ..Sidecars::default() };
+    let mut sidecars = Sidecars {
+        root: settings.root.clone(),
+        semantics: settings.semantics,
+        ..Sidecars::default()
+    };
     let mut resources: Vec<_> = objects.sidecars.iter().collect();
     resources.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
     for (key, sidecar) in resources {
@@ -201,7 +279,9 @@ pub fn host_id(host: &str) -> Option<ServiceId> {
     if !host.contains('.') {
         return None;
     }
-    Hostname::try_from(host.strip_suffix('.').unwrap_or(host).to_owned()).ok()?.id()
+    Hostname::try_from(host.strip_suffix('.').unwrap_or(host).to_owned())
+        .ok()?
+        .id()
 }
 
 /// The host with this id.

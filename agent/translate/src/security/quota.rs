@@ -50,9 +50,16 @@ pub(super) fn admit(
         WorkloadClass::Pods(namespace.clone(), None),
         WorkloadClass::Ingress(namespace.clone(), GatewayTarget::default()),
     ];
-    let mut order: Vec<_> = classes.iter().chain(unknown.iter().map(|class| (class, &0))).collect();
+    let mut order: Vec<_> = classes
+        .iter()
+        .chain(unknown.iter().map(|class| (class, &0)))
+        .collect();
     let admitted = admit_in_order(&order, &sizes, select);
-    if admitted.sets.values().all(|set| **set != PolicySet::OverQuota) {
+    if admitted
+        .sets
+        .values()
+        .all(|set| **set != PolicySet::OverQuota)
+    {
         return admitted;
     }
     order.sort_by_cached_key(|(class, pods)| {
@@ -72,18 +79,28 @@ fn admit_in_order(
         (Admitted::default(), NAMESPACE_QUOTA, NAMESPACE_QUOTA);
     for &(class, ambient_pods) in classes {
         let mut set = select(class);
-        let copies = ambient_pods + if distinct.contains_key(&set) { 0 } else { COPIES_PER_SET };
+        let copies = ambient_pods
+            + if distinct.contains_key(&set) {
+                0
+            } else {
+                COPIES_PER_SET
+            };
         let [local, shared] = sizes.totals(&set).map(|size| product([copies, size]));
         if local <= local_rest && shared <= shared_rest {
             (local_rest, shared_rest) = (local_rest - local, shared_rest - shared);
         } else {
             if local > local_rest {
                 let largest = sizes.largest(&set).map(finding);
-                admitted.findings.extend(largest.filter(|finding| !admitted.findings.contains(finding)));
+                admitted
+                    .findings
+                    .extend(largest.filter(|finding| !admitted.findings.contains(finding)));
             }
             set = Arc::new(PolicySet::OverQuota);
         }
-        admitted.sets.insert(class.clone(), Arc::clone(distinct.entry(Arc::clone(&set)).or_insert(set)));
+        admitted.sets.insert(
+            class.clone(),
+            Arc::clone(distinct.entry(Arc::clone(&set)).or_insert(set)),
+        );
     }
     admitted
 }
@@ -93,7 +110,10 @@ type LocalPolicy<'a> = (&'static Resource, &'a PolicyKey);
 fn finding((kind, (namespace, name)): LocalPolicy<'_>) -> AnalysisFinding {
     AnalysisFinding {
         kind,
-        key: ObjectKey { namespace: Arc::clone(namespace), name: Arc::clone(name) },
+        key: ObjectKey {
+            namespace: Arc::clone(namespace),
+            name: Arc::clone(name),
+        },
         field: FieldPath::of(&["spec"]),
         severity: Severity::Error,
         reason: Reason::QuotaExceeded,
@@ -115,7 +135,9 @@ impl Sizes {
             size: impl Fn(&T) -> usize,
         ) -> BTreeMap<PolicyKey, usize> {
             let policies = table.get(namespace).into_iter().flatten();
-            policies.map(|(name, policy)| ((namespace.into(), Arc::clone(name)), size(policy))).collect()
+            policies
+                .map(|(name, policy)| ((namespace.into(), Arc::clone(name)), size(policy)))
+                .collect()
         }
 
         let namespace = namespace.as_str();
@@ -124,30 +146,47 @@ impl Sizes {
         }
         let rules = |policy: &AuthorizationPolicy| size(serde_json::to_vec(&policy.rules));
         // Envoy gets a copy of the JWKS for each issuer.
-        let keys = |url: String| all.jwks.get(&url).map_or(0, |keys| keys.len().div_ceil(100));
+        let keys = |url: String| {
+            all.jwks
+                .get(&url)
+                .map_or(0, |keys| keys.len().div_ceil(100))
+        };
         Self([
             sizes(&all.rules, namespace, rules),
             sizes(&all.shared, namespace, rules),
             sizes(&all.tokens, namespace, |policy| {
                 size(serde_json::to_vec(policy)) + sum(policy.urls().map(keys))
             }),
-            sizes(&all.limits, namespace, |policy| size(serde_json::to_vec(policy))),
+            sizes(&all.limits, namespace, |policy| {
+                size(serde_json::to_vec(policy))
+            }),
         ])
     }
 
     /// The sizes of the local and of the shared policies of a set.
     fn totals(&self, set: &PolicySet) -> [usize; 2] {
-        let PolicySet::Selected(selected) = set else { return [0; 2] };
+        let PolicySet::Selected(selected) = set else {
+            return [0; 2];
+        };
         let total = |is_local| {
-            sum(self.of(selected).filter(|(_, it)| it.is_some() == is_local).map(|(size, _)| size))
+            sum(self
+                .of(selected)
+                .filter(|(_, it)| it.is_some() == is_local)
+                .map(|(size, _)| size))
         };
         [total(true), total(false)]
     }
 
     fn largest<'a>(&self, set: &'a PolicySet) -> Option<LocalPolicy<'a>> {
-        let PolicySet::Selected(selected) = set else { return None };
-        let local = self.of(selected).filter_map(|(size, policy)| Some((size, policy?)));
-        local.max_by_key(|(size, _)| *size).map(|(_, policy)| policy)
+        let PolicySet::Selected(selected) = set else {
+            return None;
+        };
+        let local = self
+            .of(selected)
+            .filter_map(|(size, policy)| Some((size, policy?)));
+        local
+            .max_by_key(|(size, _)| *size)
+            .map(|(_, policy)| policy)
     }
 
     /// The size of each selected policy, with the policy unless it belongs to another cluster.
@@ -161,8 +200,12 @@ impl Sizes {
             (&selected.tokens, Some(&RequestAuthentication::RESOURCE)),
             (&selected.limits, Some(&RateLimitPolicy::RESOURCE)),
         ];
-        tables.into_iter().zip(&self.0).flat_map(|((keys, kind), sizes)| {
-            keys.iter().filter_map(move |key| Some((*sizes.get(key)?, kind.map(|kind| (kind, key)))))
-        })
+        tables
+            .into_iter()
+            .zip(&self.0)
+            .flat_map(|((keys, kind), sizes)| {
+                keys.iter()
+                    .filter_map(move |key| Some((*sizes.get(key)?, kind.map(|kind| (kind, key)))))
+            })
     }
 }

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use agent_exports::local::{LocalExport, LocalView};
 use agent_objects::{Document, LocalObjects, ObjectKey};
 use agent_policy::{
-    Attribute, AuthorizationPolicy, AuthorizationRule, ByNamespace, Condition, PolicyAction, Selection,
+    Attribute, AuthorizationPolicy, AuthorizationRule, ByNamespace, Condition, PolicyAction,
+    Selection,
 };
 use federation_model::export::{MAX_POLICIES, MAX_POLICY_SPEC, SharedPolicy};
 use federation_model::{Cluster, ClusterId, Export, FederationView, ServiceId, TrustDomain};
@@ -24,12 +25,18 @@ pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
         .authorization_policies
         .iter()
         .filter(|(_, policy)| !policy.is_dry_run)
-        .filter_map(|(key, policy)| Some((key, policy.selection.labels()?, policy.shared.as_ref()?)));
+        .filter_map(|(key, policy)| {
+            Some((key, policy.selection.labels()?, policy.shared.as_ref()?))
+        });
     let shared: Vec<_> = shared.collect();
     if shared.is_empty() {
         return;
     }
-    for (id, own) in view.exports.iter_mut().filter(|(id, own)| own.source == **id) {
+    for (id, own) in view
+        .exports
+        .iter_mut()
+        .filter(|(id, own)| own.source == **id)
+    {
         let labels = selector(objects, id);
         let of_service = shared.iter().filter(|(key, selector, _)| {
             *key.namespace == *id.namespace.as_str() && merge(selector, labels).is_some()
@@ -39,11 +46,17 @@ pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
             spec: spec.to_string(),
         };
         let mut policies: Vec<_> = of_service.take(MAX_POLICIES + 1).map(policy).collect();
-        if policies.len() > MAX_POLICIES || policies.iter().any(|policy| policy.spec.len() > MAX_POLICY_SPEC)
+        if policies.len() > MAX_POLICIES
+            || policies
+                .iter()
+                .any(|policy| policy.spec.len() > MAX_POLICY_SPEC)
         {
             // Omitting a policy could admit the clients that it denies.
             let spec = json!({ "action": "DENY", "rules": [{}] }).to_string();
-            policies = vec![SharedPolicy { name: "shared-policies-exceed-limit".to_owned(), spec }];
+            policies = vec![SharedPolicy {
+                name: "shared-policies-exceed-limit".to_owned(),
+                spec,
+            }];
             let warning = format!(
                 "other clusters that export this service deny all its clients: share at most {MAX_POLICIES} \
                  AuthorizationPolicies of at most {MAX_POLICY_SPEC} bytes each"
@@ -51,8 +64,14 @@ pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
             view.warnings.insert(id.clone(), warning);
         }
         if !policies.is_empty() {
-            let export = Arc::new(Export { policies, ..own.export.as_ref().clone() });
-            *own = Arc::new(LocalExport { export, ..own.as_ref().clone() });
+            let export = Arc::new(Export {
+                policies,
+                ..own.export.as_ref().clone()
+            });
+            *own = Arc::new(LocalExport {
+                export,
+                ..own.as_ref().clone()
+            });
         }
     }
 }
@@ -66,19 +85,36 @@ pub fn shared_policies(
     mesh: Option<&MeshObjects>,
 ) -> ByNamespace<AuthorizationPolicy> {
     let mut policies = ByNamespace::new();
-    let exported = view.exports.iter().filter(|(id, _)| objects.exports.contains_key(id));
-    let exports = exported.flat_map(|(id, exports)| exports.values().map(move |export| (id, export)));
-    for (id, export) in exports.filter(|(_, export)| !export.policies.is_empty() && export.cluster != *own) {
-        let Some(Cluster { trust_domain, .. }) = view.clusters.get(&export.cluster) else { continue };
+    let exported = view
+        .exports
+        .iter()
+        .filter(|(id, _)| objects.exports.contains_key(id));
+    let exports =
+        exported.flat_map(|(id, exports)| exports.values().map(move |export| (id, export)));
+    for (id, export) in
+        exports.filter(|(_, export)| !export.policies.is_empty() && export.cluster != *own)
+    {
+        let Some(Cluster { trust_domain, .. }) = view.clusters.get(&export.cluster) else {
+            continue;
+        };
         let endpoints = endpoint_labels(objects, mesh, id);
         for SharedPolicy { name, spec } in &export.policies {
             let policy = decode(id, name, spec, trust_domain).unwrap_or_else(deny_all);
             let selector = policy.selection.labels().cloned().unwrap_or_default();
-            for (index, selector) in
-                endpoints.iter().filter_map(|labels| merge(&selector, labels)).enumerate()
+            for (index, selector) in endpoints
+                .iter()
+                .filter_map(|labels| merge(&selector, labels))
+                .enumerate()
             {
-                let policy = AuthorizationPolicy { selection: Selection::Pods(selector), ..policy.clone() };
-                let suffix = if index == 0 { String::new() } else { format!(" ({index})") };
+                let policy = AuthorizationPolicy {
+                    selection: Selection::Pods(selector),
+                    ..policy.clone()
+                };
+                let suffix = if index == 0 {
+                    String::new()
+                } else {
+                    format!(" ({index})")
+                };
                 let name = format!("{name} of {} for {}{suffix}", export.cluster, id.name);
                 let of_namespace: &mut BTreeMap<_, _> =
                     policies.entry(id.namespace.as_str().into()).or_default();
@@ -102,7 +138,10 @@ fn endpoint_labels(
     }
     let mut all = BTreeSet::from([[export_label(id)].into()]);
     if let Some((mesh, service)) = mesh.and_then(|mesh| Some((mesh, mesh.services.get(id)?))) {
-        let endpoints = service.ports.iter().flat_map(|port| port.endpoints.iter().chain(&port.unready));
+        let endpoints = service
+            .ports
+            .iter()
+            .flat_map(|port| port.endpoints.iter().chain(&port.unready));
         let addresses: BTreeSet<_> = endpoints.map(SocketAddr::ip).collect();
         let pods = mesh.pods.values().filter(|pod| {
             pod.namespace == id.namespace && pod.addresses.iter().any(|ip| addresses.contains(ip))
@@ -118,19 +157,39 @@ pub(crate) fn export_label(id: &ServiceId) -> (String, String) {
 }
 
 /// The labels of all pods of a Service. Without a selector, they are unknown.
-pub(crate) fn selector<'a>(objects: &'a LocalObjects, id: &ServiceId) -> &'a BTreeMap<String, String> {
+pub(crate) fn selector<'a>(
+    objects: &'a LocalObjects,
+    id: &ServiceId,
+) -> &'a BTreeMap<String, String> {
     static NONE: BTreeMap<String, String> = BTreeMap::new();
     let service = objects.services.get(id);
-    service.and_then(|service| service.spec.as_ref()?.selector.as_ref()).unwrap_or(&NONE)
+    service
+        .and_then(|service| service.spec.as_ref()?.selector.as_ref())
+        .unwrap_or(&NONE)
 }
 
 /// `None` if no pod can have the labels of both.
-fn merge(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Option<BTreeMap<String, String>> {
-    let is_possible = a.iter().all(|(key, value)| b.get(key).is_none_or(|other| other == value));
-    is_possible.then(|| a.iter().chain(b).map(|(key, value)| (key.clone(), value.clone())).collect())
+fn merge(
+    a: &BTreeMap<String, String>,
+    b: &BTreeMap<String, String>,
+) -> Option<BTreeMap<String, String>> {
+    let is_possible = a
+        .iter()
+        .all(|(key, value)| b.get(key).is_none_or(|other| other == value));
+    is_possible.then(|| {
+        a.iter()
+            .chain(b)
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect()
+    })
 }
 
-fn decode(id: &ServiceId, name: &str, spec: &str, origin: &TrustDomain) -> Option<AuthorizationPolicy> {
+fn decode(
+    id: &ServiceId,
+    name: &str,
+    spec: &str,
+    origin: &TrustDomain,
+) -> Option<AuthorizationPolicy> {
     let spec: Value = serde_json::from_str(spec).ok()?;
     let object = json!({ "metadata": { "namespace": id.namespace, "name": name }, "spec": spec });
     let document = Document::from_value(&object).ok()?;
@@ -142,11 +201,18 @@ fn decode(id: &ServiceId, name: &str, spec: &str, origin: &TrustDomain) -> Optio
     let allows = policy.action == PolicyAction::Allow;
     for rule in &mut policy.rules {
         let AuthorizationRule { from, to, when } = rule;
-        for Condition { attribute, is_negated } in from.iter_mut().chain(to).flatten().chain(when) {
+        for Condition {
+            attribute,
+            is_negated,
+        } in from.iter_mut().chain(to).flatten().chain(when)
+        {
             if let Attribute::Identity(clients) = attribute {
                 // `cluster.local` means the cluster of the resource.
                 let grants = allows != *is_negated;
-                *clients = clients.iter().filter_map(|client| client.seen_from(origin, grants)).collect();
+                *clients = clients
+                    .iter()
+                    .filter_map(|client| client.seen_from(origin, grants))
+                    .collect();
             }
         }
     }

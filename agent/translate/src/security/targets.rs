@@ -21,23 +21,37 @@ pub(super) fn targets(
     waypoints: &Waypoints,
 ) -> BTreeMap<Namespace, NamespaceTargets> {
     let mut all: BTreeMap<Namespace, NamespaceTargets> = BTreeMap::new();
-    for ((namespace, name), waypoint) in waypoints.iter().filter(|(_, waypoint)| waypoint.follows_istio) {
+    for ((namespace, name), waypoint) in waypoints
+        .iter()
+        .filter(|(_, waypoint)| waypoint.follows_istio)
+    {
         let path = waypoint.id.path().to_owned();
-        all.entry(namespace.clone()).or_default().waypoints.insert(name.clone(), path);
+        all.entry(namespace.clone())
+            .or_default()
+            .waypoints
+            .insert(name.clone(), path);
     }
     if !all.is_empty() {
         let gateways = Arc::new(ingress_gateways(workloads, waypoints));
-        all.values_mut().for_each(|targets| targets.gateways = Arc::clone(&gateways));
+        all.values_mut()
+            .for_each(|targets| targets.gateways = Arc::clone(&gateways));
     }
     let with_waypoint: BTreeMap<&ServiceId, &String> = mesh
         .service_waypoints
         .iter()
-        .filter(|(id, name)| all.get(&id.namespace).is_some_and(|it| it.waypoints.contains_key(*name)))
+        .filter(|(id, name)| {
+            all.get(&id.namespace)
+                .is_some_and(|it| it.waypoints.contains_key(*name))
+        })
         .collect();
     let mut ids: BTreeSet<ServiceId> = named_services(&policies.rules).collect();
     ids.extend(named_services(&policies.tokens).chain(with_waypoint.keys().copied().cloned()));
     for id in ids {
-        let Some(service) = mesh.services.get(&id).filter(|service| !service.ports.is_empty()) else {
+        let Some(service) = mesh
+            .services
+            .get(&id)
+            .filter(|service| !service.ports.is_empty())
+        else {
             continue;
         };
         let ingress = service
@@ -49,16 +63,24 @@ pub(super) fn targets(
             includes_ingress: ingress.is_some_and(|value| value.eq_ignore_ascii_case("true")),
             ..pods_of(&id, service, workloads)
         };
-        all.entry(id.namespace).or_default().services.insert(id.name.to_string(), target);
+        all.entry(id.namespace)
+            .or_default()
+            .services
+            .insert(id.name.to_string(), target);
     }
     all
 }
 
 fn named_services<T: Selective>(policies: &ByNamespace<T>) -> impl Iterator<Item = ServiceId> {
     policies.iter().flat_map(|(namespace, named)| {
-        let names = named.values().flat_map(|policy| policy.selection().services());
+        let names = named
+            .values()
+            .flat_map(|policy| policy.selection().services());
         names.filter_map(move |name| {
-            Some(ServiceId { namespace: namespace.parse().ok()?, name: name.parse().ok()? })
+            Some(ServiceId {
+                namespace: namespace.parse().ok()?,
+                name: name.parse().ok()?,
+            })
         })
     })
 }
@@ -68,10 +90,16 @@ fn pods_of(id: &ServiceId, service: &MeshService, workloads: &Workloads) -> Targ
     let mut target = TargetService::default();
     for port in &service.ports {
         for endpoint in port.endpoints.iter().chain(&port.unready) {
-            target.ports.extend(NonZeroU16::new(endpoint.port()).map(|number| (port.port, number)));
+            target
+                .ports
+                .extend(NonZeroU16::new(endpoint.port()).map(|number| (port.port, number)));
             if service.selector.is_empty() {
-                let pod = workloads.at(endpoint.ip()).filter(|pod| pod.namespace == id.namespace);
-                target.selectors.extend(pod.map(|pod| pod.labels.as_ref().clone()));
+                let pod = workloads
+                    .at(endpoint.ip())
+                    .filter(|pod| pod.namespace == id.namespace);
+                target
+                    .selectors
+                    .extend(pod.map(|pod| pod.labels.as_ref().clone()));
             }
         }
     }
@@ -82,7 +110,16 @@ fn pods_of(id: &ServiceId, service: &MeshService, workloads: &Workloads) -> Targ
 }
 
 fn ingress_gateways(workloads: &Workloads, waypoints: &Waypoints) -> BTreeSet<String> {
-    let of_waypoints: BTreeSet<&str> = waypoints.values().map(|waypoint| waypoint.id.path()).collect();
-    let paths = workloads.iter().filter(|pod| pod.mode == DataPlaneMode::Gateway).map(|pod| pod.id.path());
-    paths.filter(|path| !of_waypoints.contains(path)).map(str::to_owned).collect()
+    let of_waypoints: BTreeSet<&str> = waypoints
+        .values()
+        .map(|waypoint| waypoint.id.path())
+        .collect();
+    let paths = workloads
+        .iter()
+        .filter(|pod| pod.mode == DataPlaneMode::Gateway)
+        .map(|pod| pod.id.path());
+    paths
+        .filter(|path| !of_waypoints.contains(path))
+        .map(str::to_owned)
+        .collect()
 }

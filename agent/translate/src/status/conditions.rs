@@ -26,7 +26,10 @@ pub(crate) struct Cause {
 
 impl Cause {
     pub(crate) fn new(reason: &'static str, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into().chars().take(MAX_MESSAGE).collect() }
+        Self {
+            reason,
+            message: message.into().chars().take(MAX_MESSAGE).collect(),
+        }
     }
 }
 
@@ -34,8 +37,18 @@ impl Condition {
     /// False if there is a cause. The reason of a true condition is its type.
     pub(crate) fn new(kind: &'static str, result: &Result<(), Cause>) -> Self {
         match result {
-            Ok(()) => Self { kind, is_true: true, reason: kind, message: String::new() },
-            Err(Cause { reason, message }) => Self { kind, is_true: false, reason, message: message.clone() },
+            Ok(()) => Self {
+                kind,
+                is_true: true,
+                reason: kind,
+                message: String::new(),
+            },
+            Err(Cause { reason, message }) => Self {
+                kind,
+                is_true: false,
+                reason,
+                message: message.clone(),
+            },
         }
     }
 
@@ -56,10 +69,14 @@ impl Condition {
 pub fn with_times(status: Value, existing: &Value, now: &Time) -> Value {
     match status {
         Value::Array(entries) => {
-            let is_same = |a: &Value, b: &Value| IDENTITY.iter().all(|field| a.get(field) == b.get(field));
+            let is_same =
+                |a: &Value, b: &Value| IDENTITY.iter().all(|field| a.get(field) == b.get(field));
             let all = existing.as_array().map(Vec::as_slice).unwrap_or_default();
             let add = |entry: Value| {
-                let existing = all.iter().find(|other| is_same(&entry, other)).unwrap_or(&Value::Null);
+                let existing = all
+                    .iter()
+                    .find(|other| is_same(&entry, other))
+                    .unwrap_or(&Value::Null);
                 with_times(entry, existing, now)
             };
             entries.into_iter().map(add).collect()
@@ -67,8 +84,15 @@ pub fn with_times(status: Value, existing: &Value, now: &Time) -> Value {
         Value::Object(mut fields) => {
             if fields.contains_key("observedGeneration") {
                 let is_same = existing.get("status") == fields.get("status");
-                let time = if is_same { existing.get("lastTransitionTime") } else { None };
-                fields.insert("lastTransitionTime".to_owned(), time.cloned().unwrap_or_else(|| json!(now)));
+                let time = if is_same {
+                    existing.get("lastTransitionTime")
+                } else {
+                    None
+                };
+                fields.insert(
+                    "lastTransitionTime".to_owned(),
+                    time.cloned().unwrap_or_else(|| json!(now)),
+                );
                 return fields.into();
             }
             let null = &Value::Null;

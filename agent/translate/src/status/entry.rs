@@ -12,7 +12,13 @@ pub(super) fn entry(
     (accepted, resolved): (&Result<(), Cause>, &Result<(), Cause>),
     generation: i64,
 ) -> Value {
-    let conditions = [Condition::new("Accepted", accepted), Condition::new("ResolvedRefs", resolved)];
-    let conditions: Vec<Value> = conditions.iter().map(|condition| condition.render(generation)).collect();
+    let conditions = [
+        Condition::new("Accepted", accepted),
+        Condition::new("ResolvedRefs", resolved),
+    ];
+    let conditions: Vec<Value> = conditions
+        .iter()
+        .map(|condition| condition.render(generation))
+        .collect();
     json!({ "parentRef": parent, "controllerName": controller, "conditions": conditions })
 }

@@ -15,8 +15,9 @@ pub(crate) fn istio(kind: &str, key: &str, spec: Value) -> Value {
 
 /// Decodes the kinds that have a quota, and Gateways.
 pub(crate) fn objects(resources: &[Value]) -> LocalObjects {
-    let (istio, others): (Vec<_>, Vec<_>) =
-        resources.iter().partition(|it| it["apiVersion"] == "networking.istio.io/v1");
+    let (istio, others): (Vec<_>, Vec<_>) = resources
+        .iter()
+        .partition(|it| it["apiVersion"] == "networking.istio.io/v1");
     LocalObjects {
         service_entries: table(&istio),
         destination_rules: table(&istio),
@@ -35,7 +36,14 @@ pub(crate) fn objects(resources: &[Value]) -> LocalObjects {
 fn table<K: Kind>(resources: &[&Value]) -> Table<K> {
     let decode = |resource: &&Value| {
         let document = Document::from_value(resource).unwrap();
-        (document.key().clone(), Arc::new(K::decode(&document).unwrap()))
+        (
+            document.key().clone(),
+            Arc::new(K::decode(&document).unwrap()),
+        )
     };
-    resources.iter().filter(|resource| resource["kind"] == K::RESOURCE.kind).map(decode).collect()
+    resources
+        .iter()
+        .filter(|resource| resource["kind"] == K::RESOURCE.kind)
+        .map(decode)
+        .collect()
 }

@@ -14,8 +14,21 @@ use crate::backends::headless::HeadlessPods;
 use crate::security::by_namespace;
 
 impl Translator {
-    pub(super) fn scoped_tables(&mut self, context: &Context<'_>, objects: &LocalObjects) -> ScopedTables {
-        let Context { mesh, clusterset, workloads, routing, catalog, settings, contents, .. } = *context;
+    pub(super) fn scoped_tables(
+        &mut self,
+        context: &Context<'_>,
+        objects: &LocalObjects,
+    ) -> ScopedTables {
+        let Context {
+            mesh,
+            clusterset,
+            workloads,
+            routing,
+            catalog,
+            settings,
+            contents,
+            ..
+        } = *context;
         let (rules, headless) = (routing.destination_rules.clone(), context.headless_pods());
         let services = (mesh.clone(), clusterset.clone());
         let local_key = (
@@ -27,25 +40,38 @@ impl Translator {
             headless.clone(),
         );
         let last = self.backends.last().cloned().unwrap_or_default();
-        let backends = self.backends.get(local_key.clone(), |_| context.backends(&headless, &last));
+        let backends = self
+            .backends
+            .get(local_key.clone(), |_| context.backends(&headless, &last));
         let external_key = (catalog.clone(), routing.clone(), workloads.clone());
-        let external = self.external.get(external_key.clone(), |_| context.external_ports());
+        let external = self
+            .external
+            .get(external_key.clone(), |_| context.external_ports());
         let key = (local_key, external_key, contents.clone());
         ScopedTables {
-            client_backends: self.client_backends.get(key, |_| context.client_backends(&external, &headless)),
+            client_backends: self
+                .client_backends
+                .get(key, |_| context.client_backends(&external, &headless)),
             routes: self.routes(context, (catalog.clone(), routing.clone(), headless)),
             sidecars: routing.sidecars.clone(),
             outbound: settings.outbound,
-            telemetry: self.telemetry.get(objects.telemetries.clone(), |resources| Telemetries {
-                root: settings.root.clone(),
-                resources: by_namespace(resources),
-                providers: settings.telemetry.clone(),
-            }),
-            envoy_filters: self.envoy_filters.get(objects.envoy_filters.clone(), |resources| {
-                let mut resources = by_namespace(resources);
-                resources.retain(|namespace, _| settings.allows_envoy_filters(namespace));
-                EnvoyFilters { root: settings.root.clone(), resources }
-            }),
+            telemetry: self
+                .telemetry
+                .get(objects.telemetries.clone(), |resources| Telemetries {
+                    root: settings.root.clone(),
+                    resources: by_namespace(resources),
+                    providers: settings.telemetry.clone(),
+                }),
+            envoy_filters: self
+                .envoy_filters
+                .get(objects.envoy_filters.clone(), |resources| {
+                    let mut resources = by_namespace(resources);
+                    resources.retain(|namespace, _| settings.allows_envoy_filters(namespace));
+                    EnvoyFilters {
+                        root: settings.root.clone(),
+                        resources,
+                    }
+                }),
             backends,
             rules,
             external,
@@ -60,7 +86,8 @@ impl Translator {
         self.routes.get(key, |(catalog, routing, headless)| {
             let ports = catalog.ports().filter_map(|(id, _, entry)| {
                 let service = (id.domain, id.port.service.clone());
-                let (resources, aliases) = (routing.http.get(&service), routing.aliases.get(&service));
+                let (resources, aliases) =
+                    (routing.http.get(&service), routing.aliases.get(&service));
                 // In Envoy, the key for consistent hashing is part of a route.
                 let needs_routes =
                     resources.is_some() || aliases.is_some() || catalog.hash_key(&id).is_some();
@@ -72,14 +99,27 @@ impl Translator {
                 };
                 (needs_routes || entry.client_hashing.is_some()).then(|| {
                     let resources = resources.cloned().unwrap_or_default();
-                    (id, (resources, aliases.cloned().unwrap_or_default(), hash, catalog.clone()))
+                    (
+                        id,
+                        (
+                            resources,
+                            aliases.cloned().unwrap_or_default(),
+                            hash,
+                            catalog.clone(),
+                        ),
+                    )
                 })
             });
-            let routes = self.port_routes.update(ports, |id, (resources, aliases, hash, catalog)| {
-                Routes::with_aliases(id, resources, aliases, hash.clone(), catalog)
-            });
+            let routes =
+                self.port_routes
+                    .update(ports, |id, (resources, aliases, hash, catalog)| {
+                        Routes::with_aliases(id, resources, aliases, hash.clone(), catalog)
+                    });
             headless::with_pod_routes(
-                routes.into_iter().map(|(id, routes)| (id.clone(), routes.clone())).collect(),
+                routes
+                    .into_iter()
+                    .map(|(id, routes)| (id.clone(), routes.clone()))
+                    .collect(),
                 headless,
             )
         })

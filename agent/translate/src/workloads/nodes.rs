@@ -8,7 +8,10 @@ use agent_ir::{AmbientNode, AmbientNodes, Workload, Workloads};
 
 use crate::cluster::AmbientSettings;
 
-pub(crate) fn ambient_nodes(workloads: &Workloads, settings: Option<&AmbientSettings>) -> AmbientNodes {
+pub(crate) fn ambient_nodes(
+    workloads: &Workloads,
+    settings: Option<&AmbientSettings>,
+) -> AmbientNodes {
     let namespace = settings.map_or(DEFAULT_NODE_NAMESPACE, |settings| settings.nodes.as_str());
     let is_proxy = |pod: &&Arc<Workload>| {
         (pod.namespace.as_str(), pod.service_account.as_str()) == (namespace, NODE_PROXY)
@@ -16,20 +19,39 @@ pub(crate) fn ambient_nodes(workloads: &Workloads, settings: Option<&AmbientSett
             && !pod.topology.is_empty()
     };
     let proxies = workloads.iter().filter(is_proxy);
-    let mut pods: BTreeMap<_, _> = proxies.clone().map(|proxy| (&proxy.topology, BTreeMap::new())).collect();
+    let mut pods: BTreeMap<_, _> = proxies
+        .clone()
+        .map(|proxy| (&proxy.topology, BTreeMap::new()))
+        .collect();
     let mut nodes = AmbientNodes::new();
     for workload in workloads.iter() {
-        let Some(network) = &workload.network else { continue };
+        let Some(network) = &workload.network else {
+            continue;
+        };
         let entry = [(network.uid.clone(), Arc::clone(workload))];
         if network.machine.is_some() {
-            nodes.insert(workload.key(), AmbientNode { topology: Vec::new(), pods: entry.into() }.into());
+            nodes.insert(
+                workload.key(),
+                AmbientNode {
+                    topology: Vec::new(),
+                    pods: entry.into(),
+                }
+                .into(),
+            );
         } else if let Some(of_node) = pods.get_mut(&workload.topology) {
             of_node.extend(entry);
         }
     }
     for proxy in proxies {
         let pods = pods.get(&proxy.topology).cloned().unwrap_or_default();
-        nodes.insert(proxy.name.to_string(), AmbientNode { topology: proxy.topology.clone(), pods }.into());
+        nodes.insert(
+            proxy.name.to_string(),
+            AmbientNode {
+                topology: proxy.topology.clone(),
+                pods,
+            }
+            .into(),
+        );
     }
     nodes
 }

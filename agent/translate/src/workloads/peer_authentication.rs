@@ -21,7 +21,10 @@ pub struct PeerPolicies<'a> {
 impl<'a> PeerPolicies<'a> {
     /// The policies, with the root namespaces.
     pub fn new(policies: &'a Table<PeerAuthentication>, root: &'a RootNamespaces) -> Self {
-        let mut all: Vec<_> = policies.iter().map(|(key, policy)| (key, policy.as_ref())).collect();
+        let mut all: Vec<_> = policies
+            .iter()
+            .map(|(key, policy)| (key, policy.as_ref()))
+            .collect();
         all.sort_by_key(|(key, policy)| (&policy.created, *key));
         Self { all, root }
     }
@@ -31,38 +34,60 @@ impl<'a> PeerPolicies<'a> {
         let selected = self.select(workload.namespace.as_str(), &workload.labels);
         workload.mtls_required = ports(&selected, |mode| mode == PeerMode::Strict);
         if workload.mode.has_proxy() {
-            workload.mtls_accepted = ports(&selected, |mode| mode != PeerMode::Disable).and(redirected);
+            workload.mtls_accepted =
+                ports(&selected, |mode| mode != PeerMode::Disable).and(redirected);
         }
-        workload.mtls_sources =
-            selected.iter().map(|(key, _)| Source::new("PeerAuthentication", key)).collect();
+        workload.mtls_sources = selected
+            .iter()
+            .map(|(key, _)| Source::new("PeerAuthentication", key))
+            .collect();
     }
 
     /// The ports that accept only mTLS in pods with these labels, which may not exist yet.
-    pub fn required_by_labels(&self, namespace: &str, labels: &BTreeMap<String, String>) -> PortSet {
-        ports(&self.select(namespace, labels), |mode| mode == PeerMode::Strict)
+    pub fn required_by_labels(
+        &self,
+        namespace: &str,
+        labels: &BTreeMap<String, String>,
+    ) -> PortSet {
+        ports(&self.select(namespace, labels), |mode| {
+            mode == PeerMode::Strict
+        })
     }
 
     /// The policy of each scope, the smallest scope first.
     fn select(&self, namespace: &str, labels: &BTreeMap<String, String>) -> Vec<Named<'a>> {
         let find = |namespace: &str, has_selector: bool| {
-            self.all.iter().copied().find(|(key, PeerAuthentication { selector, .. })| {
-                *key.namespace == *namespace
-                    && selector.is_empty() != has_selector
-                    && matches_labels(selector, labels)
-            })
+            self.all
+                .iter()
+                .copied()
+                .find(|(key, PeerAuthentication { selector, .. })| {
+                    *key.namespace == *namespace
+                        && selector.is_empty() != has_selector
+                        && matches_labels(selector, labels)
+                })
         };
         let of_roots = self.root.iter().map(|root| find(root.as_str(), false));
-        [find(namespace, true), find(namespace, false)].into_iter().chain(of_roots).flatten().collect()
+        [find(namespace, true), find(namespace, false)]
+            .into_iter()
+            .chain(of_roots)
+            .flatten()
+            .collect()
     }
 }
 
 /// The ports with such a mode. Only the policy of a workload can name single ports.
 fn ports(selected: &[Named<'_>], has: impl Fn(PeerMode) -> bool) -> PortSet {
-    let by_default = has(selected.iter().find_map(|(_, policy)| policy.mode).unwrap_or(PeerMode::Permissive));
+    let by_default = has(selected
+        .iter()
+        .find_map(|(_, policy)| policy.mode)
+        .unwrap_or(PeerMode::Permissive));
     let named = selected
         .iter()
         .filter(|(_, policy)| !policy.selector.is_empty())
         .flat_map(|(_, policy)| &policy.ports);
     let exceptions = named.filter(|(_, mode)| mode.is_some_and(|mode| has(mode) != by_default));
-    PortSet { by_default, exceptions: exceptions.map(|(port, _)| *port).collect() }
+    PortSet {
+        by_default,
+        exceptions: exceptions.map(|(port, _)| *port).collect(),
+    }
 }

@@ -36,48 +36,77 @@ pub(crate) fn client_address() -> Filter {
 
 fn set_client(format: &str) -> Filter {
     let client = value(CLIENT, "envoy.hashable_string", format);
-    set(&Config { on_new_connection: vec![client], ..Config::default() })
+    set(&Config {
+        on_new_connection: vec![client],
+        ..Config::default()
+    })
 }
 
 /// Sets the cluster of the TCP proxy.
 pub(crate) fn cluster(format: &str) -> Filter {
-    set(&Config { on_new_connection: vec![cluster_value(format)], ..Config::default() })
+    set(&Config {
+        on_new_connection: vec![cluster_value(format)],
+        ..Config::default()
+    })
 }
 
 /// The cluster of the TCP proxy. If it is empty, the configured one applies.
 pub(crate) fn cluster_value(format: &str) -> FilterStateValue {
-    FilterStateValue { skip_if_empty: true, ..value(CLUSTER, CLUSTER, format) }
+    FilterStateValue {
+        skip_if_empty: true,
+        ..value(CLUSTER, CLUSTER, format)
+    }
 }
 
 /// Sets the address for the `ORIGINAL_DST` cluster `name` after the TLS handshake. If a gate has selected another cluster, it sets one
 /// that refuses connections.
 pub(crate) fn address_if_selected(name: &str, address: SocketAddr) -> Filter {
-    let format = format!("%CEL(filter_state['{CLUSTER}'] == b'{name}' ? '{address}' : '127.0.0.1:0')%");
-    set(&Config { on_downstream_tls_handshake: vec![value(ADDRESS, ADDRESS, &format)], ..Config::default() })
+    let format =
+        format!("%CEL(filter_state['{CLUSTER}'] == b'{name}' ? '{address}' : '127.0.0.1:0')%");
+    set(&Config {
+        on_downstream_tls_handshake: vec![value(ADDRESS, ADDRESS, &format)],
+        ..Config::default()
+    })
 }
 
 /// Replaces the original destination of the connections to some ports.
 pub(crate) fn address_by_port(addresses: &BTreeMap<u16, SocketAddr>) -> Filter {
     let values = addresses.iter().map(|(port, address)| FilterStateValue {
         skip_if_empty: true,
-        ..value(ADDRESS, ADDRESS, &format!("%CEL(destination.port == {port} ? '{address}' : '')%"))
+        ..value(
+            ADDRESS,
+            ADDRESS,
+            &format!("%CEL(destination.port == {port} ? '{address}' : '')%"),
+        )
     });
-    set(&Config { on_new_connection: values.collect(), ..Config::default() })
+    set(&Config {
+        on_new_connection: values.collect(),
+        ..Config::default()
+    })
 }
 
 /// Replaces the ALPN protocols of the cluster.
 pub(crate) fn alpn(protocols: &[&str]) -> Filter {
-    set(&Config { on_new_connection: vec![value(ALPN, ALPN, &protocols.join(","))], ..Config::default() })
+    set(&Config {
+        on_new_connection: vec![value(ALPN, ALPN, &protocols.join(","))],
+        ..Config::default()
+    })
 }
 
 /// Sets `key` after the TLS handshake.
 pub(crate) fn on_handshake(key: &str, format: &str) -> Filter {
-    set(&Config { on_downstream_tls_handshake: vec![string(key, format)], ..Config::default() })
+    set(&Config {
+        on_downstream_tls_handshake: vec![string(key, format)],
+        ..Config::default()
+    })
 }
 
 /// Sets `key` when the connection is accepted.
 pub(crate) fn on_accept(key: &str, format: &str) -> Filter {
-    set(&Config { on_new_connection: vec![string(key, format)], ..Config::default() })
+    set(&Config {
+        on_new_connection: vec![string(key, format)],
+        ..Config::default()
+    })
 }
 
 /// Selects the cluster of the TCP proxy by weight. With its own weights, the proxy would ignore the cluster that a gate sets.
@@ -90,13 +119,16 @@ pub(crate) fn weighted_cluster(clusters: &[(&str, u32)]) -> Config {
     for (name, weight) in clusters.iter().filter(|(_, weight)| *weight > 0) {
         values.push(match (before << 32) / total {
             0 => cluster_value(name),
-            start => {
-                cluster_value(&format!("%CEL(filter_state['{RANDOM}'] >= b'{start:08x}' ? '{name}' : '')%"))
-            }
+            start => cluster_value(&format!(
+                "%CEL(filter_state['{RANDOM}'] >= b'{start:08x}' ? '{name}' : '')%"
+            )),
         });
         before += u128::from(*weight);
     }
-    Config { on_new_connection: values, ..Config::default() }
+    Config {
+        on_new_connection: values,
+        ..Config::default()
+    }
 }
 
 pub(crate) fn string(key: &str, format: &str) -> FilterStateValue {
@@ -105,7 +137,10 @@ pub(crate) fn string(key: &str, format: &str) -> FilterStateValue {
 
 /// The same, but missing values are empty instead of `-`, and an empty result sets nothing.
 pub(crate) fn non_empty_string(key: &str, format: &str) -> FilterStateValue {
-    let mut value = FilterStateValue { skip_if_empty: true, ..string(key, format) };
+    let mut value = FilterStateValue {
+        skip_if_empty: true,
+        ..string(key, format)
+    };
     if let Some(filter_state_value::Value::FormatString(format)) = &mut value.value {
         format.omit_empty_values = true;
     }
@@ -122,9 +157,11 @@ pub(crate) fn value(key: &str, factory: &str, format: &str) -> FilterStateValue 
         key: Some(filter_state_value::Key::ObjectKey(key.to_owned())),
         factory_key: factory.to_owned(),
         skip_if_empty: false,
-        value: Some(filter_state_value::Value::FormatString(SubstitutionFormatString {
-            format: Some(format),
-            omit_empty_values: false,
-        })),
+        value: Some(filter_state_value::Value::FormatString(
+            SubstitutionFormatString {
+                format: Some(format),
+                omit_empty_values: false,
+            },
+        )),
     }
 }

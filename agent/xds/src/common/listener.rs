@@ -38,19 +38,28 @@ pub(crate) fn single_chain(
 }
 
 pub(crate) fn chain(name: &str, filters: Vec<lds::Filter>) -> lds::FilterChain {
-    lds::FilterChain { name: name.to_owned(), filters, ..lds::FilterChain::default() }
+    lds::FilterChain {
+        name: name.to_owned(),
+        filters,
+        ..lds::FilterChain::default()
+    }
 }
 
 /// Forwards connections to a cluster; if `sticky`, those of one client to the same target.
 pub(crate) fn tcp_proxy(cluster: &str, sticky: bool) -> lds::Filter {
-    filter("envoy.filters.network.tcp_proxy", &forward_to(cluster, sticky))
+    filter(
+        "envoy.filters.network.tcp_proxy",
+        &forward_to(cluster, sticky),
+    )
 }
 
 /// The configuration of [`tcp_proxy`].
 pub(crate) fn forward_to(cluster: &str, sticky: bool) -> TcpProxy {
     let key = filter_state::CLIENT.to_owned();
     let by_client = hash_policy::PolicySpecifier::FilterState(hash_policy::FilterState { key });
-    let by_client = HashPolicy { policy_specifier: Some(by_client) };
+    let by_client = HashPolicy {
+        policy_specifier: Some(by_client),
+    };
     TcpProxy {
         stat_prefix: cluster.to_owned(),
         cluster_specifier: Some(tcp_proxy::ClusterSpecifier::Cluster(cluster.to_owned())),
@@ -85,13 +94,22 @@ pub(crate) fn after_gate(stage: Stage, proxy: TcpProxy) -> TcpProxy {
 
 /// A filter with the configuration `M` that Envoy requests by its name.
 pub(crate) fn discovered<M: Name>(name: &str) -> lds::Filter {
-    let source = ExtensionConfigSource { config_source: Some(ads()), type_urls: vec![M::type_url()] };
-    lds::Filter { name: name.to_owned(), config_type: Some(lds::filter::ConfigType::ConfigDiscovery(source)) }
+    let source = ExtensionConfigSource {
+        config_source: Some(ads()),
+        type_urls: vec![M::type_url()],
+    };
+    lds::Filter {
+        name: name.to_owned(),
+        config_type: Some(lds::filter::ConfigType::ConfigDiscovery(source)),
+    }
 }
 
 pub(crate) fn filter<M: Message + Name>(name: &str, config: &M) -> lds::Filter {
     let config = lds::filter::ConfigType::TypedConfig(any(config));
-    lds::Filter { name: name.to_owned(), config_type: Some(config) }
+    lds::Filter {
+        name: name.to_owned(),
+        config_type: Some(config),
+    }
 }
 
 /// The filter chain for connections that are not allowed.
@@ -112,7 +130,11 @@ pub(crate) fn listener_filter<M: Message + Name>(name: &str, config: &M) -> lds:
 
 /// All addresses of the pod. `ipv6` includes those of IPv4.
 pub(crate) fn any_address(port: u16, ipv6: bool) -> Address {
-    let ip: IpAddr = if ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
+    let ip: IpAddr = if ipv6 {
+        Ipv6Addr::UNSPECIFIED.into()
+    } else {
+        Ipv4Addr::UNSPECIFIED.into()
+    };
     let mut address = address(SocketAddr::new(ip, port));
     if let Some(Kind::SocketAddress(socket)) = &mut address.address {
         socket.ipv4_compat = ipv6;

@@ -22,8 +22,14 @@ pub(crate) const HTTP_DETECTED: [&str; 3] = ["'http/1.0'", "'http/1.1'", "'h2c'"
 
 /// Decides by the detected or offered application protocols.
 pub(crate) fn by_protocol(protocols: &[&str], then: OnMatch, otherwise: OnMatch) -> Matcher {
-    let protocols = protocols.iter().map(|protocol| ((*protocol).to_owned(), then.clone()));
-    tree(&ApplicationProtocolInput {}, exact(protocols), Some(otherwise))
+    let protocols = protocols
+        .iter()
+        .map(|protocol| ((*protocol).to_owned(), then.clone()));
+    tree(
+        &ApplicationProtocolInput {},
+        exact(protocols),
+        Some(otherwise),
+    )
 }
 
 /// Selects the filter chain with this name.
@@ -32,44 +38,85 @@ pub(crate) fn chain(name: &str) -> OnMatch {
 }
 
 pub(crate) fn action<M: Message + Name>(name: &str, config: &M) -> OnMatch {
-    OnMatch { on_match: Some(on_match::OnMatch::Action(extension(name, config))) }
+    OnMatch {
+        on_match: Some(on_match::OnMatch::Action(extension(name, config))),
+    }
 }
 
 /// Selects `then` for requests in which none of these headers matches its regular expression. Envoy needs at least two.
 pub(crate) fn unless_headers(headers: &[(&str, &str)], then: OnMatch) -> Matcher {
-    let predicate = |match_type| Predicate { match_type: Some(match_type) };
+    let predicate = |match_type| Predicate {
+        match_type: Some(match_type),
+    };
     let differs = |&(name, regex): &(&str, &str)| {
-        let regex = RegexMatcher { google_re2: Some(regex_matcher::GoogleRe2 {}), regex: regex.to_owned() };
+        let regex = RegexMatcher {
+            google_re2: Some(regex_matcher::GoogleRe2 {}),
+            regex: regex.to_owned(),
+        };
         let matches = MatchType::SinglePredicate(SinglePredicate {
-            input: Some(extension("input", &HttpRequestHeaderMatchInput { header_name: name.to_owned() })),
-            value_match: Some(StringMatcher { safe_regex: Some(regex) }),
+            input: Some(extension(
+                "input",
+                &HttpRequestHeaderMatchInput {
+                    header_name: name.to_owned(),
+                },
+            )),
+            value_match: Some(StringMatcher {
+                safe_regex: Some(regex),
+            }),
         });
         predicate(MatchType::NotMatcher(Box::new(predicate(matches))))
     };
-    let all = MatchType::AndMatcher(PredicateList { predicate: headers.iter().map(differs).collect() });
-    let matchers = vec![FieldMatcher { predicate: Some(predicate(all)), on_match: Some(then) }];
-    Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None }
+    let all = MatchType::AndMatcher(PredicateList {
+        predicate: headers.iter().map(differs).collect(),
+    });
+    let matchers = vec![FieldMatcher {
+        predicate: Some(predicate(all)),
+        on_match: Some(then),
+    }];
+    Matcher {
+        matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })),
+        on_no_match: None,
+    }
 }
 
 pub(crate) fn nested(matcher: Matcher) -> OnMatch {
-    OnMatch { on_match: Some(on_match::OnMatch::Matcher(Box::new(matcher))) }
+    OnMatch {
+        on_match: Some(on_match::OnMatch::Matcher(Box::new(matcher))),
+    }
 }
 
 pub(crate) fn exact(entries: impl IntoIterator<Item = (String, OnMatch)>) -> TreeType {
-    TreeType::ExactMatchMap(MatchMap { map: entries.into_iter().collect() })
+    TreeType::ExactMatchMap(MatchMap {
+        map: entries.into_iter().collect(),
+    })
 }
 
 /// Decides by the value of `input`.
-pub(crate) fn tree<M: Message + Name>(input: &M, entries: TreeType, otherwise: Option<OnMatch>) -> Matcher {
-    let tree = MatcherTree { input: Some(extension("input", input)), tree_type: Some(entries) };
-    Matcher { matcher_type: Some(MatcherType::MatcherTree(tree)), on_no_match: otherwise.map(Box::new) }
+pub(crate) fn tree<M: Message + Name>(
+    input: &M,
+    entries: TreeType,
+    otherwise: Option<OnMatch>,
+) -> Matcher {
+    let tree = MatcherTree {
+        input: Some(extension("input", input)),
+        tree_type: Some(entries),
+    };
+    Matcher {
+        matcher_type: Some(MatcherType::MatcherTree(tree)),
+        on_no_match: otherwise.map(Box::new),
+    }
 }
 
 pub(crate) fn extension<M: Message + Name>(name: &str, config: &M) -> TypedExtensionConfig {
-    TypedExtensionConfig { name: name.to_owned(), typed_config: Some(any(config)) }
+    TypedExtensionConfig {
+        name: name.to_owned(),
+        typed_config: Some(any(config)),
+    }
 }
 
 /// Entries for the beginning of the value.
 pub(crate) fn prefixes(entries: impl IntoIterator<Item = (String, OnMatch)>) -> TreeType {
-    TreeType::PrefixMatchMap(MatchMap { map: entries.into_iter().collect() })
+    TreeType::PrefixMatchMap(MatchMap {
+        map: entries.into_iter().collect(),
+    })
 }

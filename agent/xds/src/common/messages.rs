@@ -16,19 +16,31 @@ use prost_types::{Any, Struct, Value};
 use crate::bootstrap::AGENT_CLUSTER;
 
 pub(crate) fn any<M: Message + Name>(message: &M) -> Any {
-    Any { type_url: M::type_url(), value: message.encode_to_vec() }
+    Any {
+        type_url: M::type_url(),
+        value: message.encode_to_vec(),
+    }
 }
 
 pub(crate) fn extension<M: Message + Name>(name: &str, message: &M) -> core::TypedExtensionConfig {
-    core::TypedExtensionConfig { name: name.to_owned(), typed_config: Some(any(message)) }
+    core::TypedExtensionConfig {
+        name: name.to_owned(),
+        typed_config: Some(any(message)),
+    }
 }
 
 /// The gRPC services of the agent.
 pub(crate) fn agent() -> core::GrpcService {
     let cluster_name = AGENT_CLUSTER.to_owned();
-    let agent = core::grpc_service::EnvoyGrpc { cluster_name, ..Default::default() };
+    let agent = core::grpc_service::EnvoyGrpc {
+        cluster_name,
+        ..Default::default()
+    };
     let target_specifier = Some(core::grpc_service::TargetSpecifier::EnvoyGrpc(agent));
-    core::GrpcService { target_specifier, ..core::GrpcService::default() }
+    core::GrpcService {
+        target_specifier,
+        ..core::GrpcService::default()
+    }
 }
 
 pub(crate) fn address(address: SocketAddr) -> core::Address {
@@ -42,7 +54,9 @@ pub(crate) fn host_address(host: String, port: u16) -> core::Address {
         port_specifier: Some(core::socket_address::PortSpecifier::PortValue(port.into())),
         ..core::SocketAddress::default()
     };
-    core::Address { address: Some(core::address::Address::SocketAddress(address)) }
+    core::Address {
+        address: Some(core::address::Address::SocketAddress(address)),
+    }
 }
 
 /// Makes Envoy fetch the resource on the same ADS stream.
@@ -58,31 +72,50 @@ pub(crate) fn ads() -> core::ConfigSource {
 
 /// Detects a dead peer within 5 minutes. The probes also keep idle and half-closed connections in connection tracking, which forgets
 /// the latter after 60 s, and in load balancers: the keepalive of an application ends at its sidecar.
-pub(crate) const KEEPALIVE: core::TcpKeepalive =
-    core::TcpKeepalive { keepalive_time: Some(30), keepalive_interval: Some(30), keepalive_probes: Some(9) };
+pub(crate) const KEEPALIVE: core::TcpKeepalive = core::TcpKeepalive {
+    keepalive_time: Some(30),
+    keepalive_interval: Some(30),
+    keepalive_probes: Some(9),
+};
 
 pub(crate) fn inline(text: String) -> core::DataSource {
-    core::DataSource { specifier: Some(core::data_source::Specifier::InlineString(text)) }
+    core::DataSource {
+        specifier: Some(core::data_source::Specifier::InlineString(text)),
+    }
 }
 
 pub(crate) fn file(path: &str) -> core::DataSource {
-    core::DataSource { specifier: Some(core::data_source::Specifier::Filename(path.to_owned())) }
+    core::DataSource {
+        specifier: Some(core::data_source::Specifier::Filename(path.to_owned())),
+    }
 }
 
 pub(crate) fn exact(text: String) -> StringMatcher {
-    StringMatcher { match_pattern: Some(MatchPattern::Exact(text)), ..StringMatcher::default() }
+    StringMatcher {
+        match_pattern: Some(MatchPattern::Exact(text)),
+        ..StringMatcher::default()
+    }
 }
 
 pub(crate) fn prefix(text: String) -> StringMatcher {
-    StringMatcher { match_pattern: Some(MatchPattern::Prefix(text)), ..StringMatcher::default() }
+    StringMatcher {
+        match_pattern: Some(MatchPattern::Prefix(text)),
+        ..StringMatcher::default()
+    }
 }
 
 pub(crate) fn suffix(text: String) -> StringMatcher {
-    StringMatcher { match_pattern: Some(MatchPattern::Suffix(text)), ..StringMatcher::default() }
+    StringMatcher {
+        match_pattern: Some(MatchPattern::Suffix(text)),
+        ..StringMatcher::default()
+    }
 }
 
 pub(crate) fn contains(text: String) -> StringMatcher {
-    StringMatcher { match_pattern: Some(MatchPattern::Contains(text)), ..StringMatcher::default() }
+    StringMatcher {
+        match_pattern: Some(MatchPattern::Contains(text)),
+        ..StringMatcher::default()
+    }
 }
 
 pub(crate) fn glob(value: &Glob) -> StringMatcher {
@@ -97,20 +130,34 @@ pub(crate) fn glob(value: &Glob) -> StringMatcher {
 /// Matches the whole text.
 pub(crate) fn regex(regex: String) -> StringMatcher {
     let pattern = MatchPattern::SafeRegex(RegexMatcher { regex });
-    StringMatcher { match_pattern: Some(pattern), ..StringMatcher::default() }
+    StringMatcher {
+        match_pattern: Some(pattern),
+        ..StringMatcher::default()
+    }
 }
 
 pub(crate) fn duration(duration: Duration) -> prost_types::Duration {
     let nanos = i32::try_from(duration.subsec_nanos()).unwrap_or(0);
-    prost_types::Duration { seconds: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX), nanos }
+    prost_types::Duration {
+        seconds: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX),
+        nanos,
+    }
 }
 
 /// A struct with one field.
 pub(crate) fn struct_of(key: &str, value: &str) -> Struct {
-    let value = Value { kind: Some(Kind::StringValue(value.to_owned())) };
-    Struct { fields: [(key.to_owned(), value)].into() }
+    let value = Value {
+        kind: Some(Kind::StringValue(value.to_owned())),
+    };
+    Struct {
+        fields: [(key.to_owned(), value)].into(),
+    }
 }
 
 pub(crate) fn header(name: &str, matcher: HeaderMatchSpecifier) -> HeaderMatcher {
-    HeaderMatcher { name: name.to_owned(), header_match_specifier: Some(matcher), ..HeaderMatcher::default() }
+    HeaderMatcher {
+        name: name.to_owned(),
+        header_match_specifier: Some(matcher),
+        ..HeaderMatcher::default()
+    }
 }

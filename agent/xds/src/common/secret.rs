@@ -28,18 +28,29 @@ pub fn certificates(identity: &Identity) -> Vec<tls::Secret> {
     };
     let named = |name| {
         let certificate = tls::secret::Type::TlsCertificate(certificate.clone());
-        tls::Secret { name, r#type: Some(certificate) }
+        tls::Secret {
+            name,
+            r#type: Some(certificate),
+        }
     };
-    [DEFAULT.to_owned(), identity.id().to_string()].map(named).into()
+    [DEFAULT.to_owned(), identity.id().to_string()]
+        .map(named)
+        .into()
 }
 
 /// The validation contexts of all Envoys: one per trust domain, `ROOTCA` and `ALL`.
 pub fn validation_contexts(trust: &Trust) -> Vec<tls::Secret> {
-    let domains: Vec<DomainBundle> =
-        trust.bundles.iter().filter_map(|(domain, bundle)| domain_bundle(domain, bundle)).collect();
+    let domains: Vec<DomainBundle> = trust
+        .bundles
+        .iter()
+        .filter_map(|(domain, bundle)| domain_bundle(domain, bundle))
+        .collect();
     let mut secrets = Vec::new();
     for domain in &domains {
-        secrets.push(validation_context(format!("spiffe://{}", domain.name), vec![domain.clone()]));
+        secrets.push(validation_context(
+            format!("spiffe://{}", domain.name),
+            vec![domain.clone()],
+        ));
         if domain.name == trust.trust_domain.as_str() {
             secrets.push(validation_context(ROOT_CA.to_owned(), vec![domain.clone()]));
         }
@@ -54,28 +65,43 @@ pub fn validation_contexts(trust: &Trust) -> Vec<tls::Secret> {
 /// Uses the SPIFFE validator, which checks a certificate only against the bundle of its own trust domain. With one list
 /// of trusted CAs, every cluster could issue certificates for all others.
 fn validation_context(name: String, trust_domains: Vec<DomainBundle>) -> tls::Secret {
-    let config =
-        tls::SpiffeCertValidatorConfig { trust_domains, ..tls::SpiffeCertValidatorConfig::default() };
+    let config = tls::SpiffeCertValidatorConfig {
+        trust_domains,
+        ..tls::SpiffeCertValidatorConfig::default()
+    };
     let context = tls::CertificateValidationContext {
         custom_validator_config: Some(extension("envoy.tls.cert_validator.spiffe", &config)),
         ..tls::CertificateValidationContext::default()
     };
-    tls::Secret { name, r#type: Some(tls::secret::Type::ValidationContext(context)) }
+    tls::Secret {
+        name,
+        r#type: Some(tls::secret::Type::ValidationContext(context)),
+    }
 }
 
 /// The valid CA certificates of a trust domain; `None` if there are none, so that its certificates are rejected. Envoy
 /// would reject the whole secret for one invalid CA certificate. The agent reports those when it receives the bundle.
 fn domain_bundle(domain: &TrustDomain, bundle: &Bundle) -> Option<DomainBundle> {
-    let with = |authorities| Bundle { authorities, ..bundle.clone() };
+    let with = |authorities| Bundle {
+        authorities,
+        ..bundle.clone()
+    };
     let is_valid = |ca: &&CaCertificate| {
-        let is_trusted = BundleSet::from_bundles([&with(vec![(*ca).clone()])]).1.is_empty();
+        let is_trusted = BundleSet::from_bundles([&with(vec![(*ca).clone()])])
+            .1
+            .is_empty();
         if is_trusted && !super::strict_der::is_certificate(&ca.0) {
             tracing::warn!(%domain, "Envoys do not trust a CA whose certificate is not valid DER; issue it again");
             return false;
         }
         is_trusted
     };
-    let valid: Vec<CaCertificate> = bundle.authorities.iter().filter(is_valid).cloned().collect();
+    let valid: Vec<CaCertificate> = bundle
+        .authorities
+        .iter()
+        .filter(is_valid)
+        .cloned()
+        .collect();
     (!valid.is_empty()).then(|| DomainBundle {
         name: domain.to_string(),
         trust_bundle: Some(inline(bundle_to_pem(&with(valid)))),

@@ -44,14 +44,21 @@ pub struct Mtls<'a> {
 pub fn mode(modes: &BTreeMap<String, Mtls<'_>>, endpoint: &Endpoint) -> String {
     let matches = |mtls: &Mtls<'_>| match &endpoint.via {
         Via::Plain => false,
-        Via::Mtls { sni, trust_domain, expect } => {
+        Via::Mtls {
+            sni,
+            trust_domain,
+            expect,
+        } => {
             mtls.sni == sni
                 && mtls.trust_domain == trust_domain
                 && mtls.expect == expect
                 && mtls.names_endpoint == endpoint.remote.is_some()
         }
     };
-    modes.iter().find(|(_, mtls)| matches(mtls)).map_or_else(|| PLAIN.to_owned(), |(name, _)| name.clone())
+    modes
+        .iter()
+        .find(|(_, mtls)| matches(mtls))
+        .map_or_else(|| PLAIN.to_owned(), |(name, _)| name.clone())
 }
 
 /// The distinct mTLS settings of a port's endpoints, by the name of their transport socket: `mtls:<trust domain>`, with a
@@ -59,14 +66,36 @@ pub fn mode(modes: &BTreeMap<String, Mtls<'_>>, endpoint: &Endpoint) -> String {
 pub fn modes(port: &PortEndpoints) -> BTreeMap<String, Mtls<'_>> {
     let mut modes: BTreeMap<String, Mtls<'_>> = BTreeMap::new();
     for endpoint in port.endpoints() {
-        let Via::Mtls { sni, trust_domain, expect } = &endpoint.via else { continue };
+        let Via::Mtls {
+            sni,
+            trust_domain,
+            expect,
+        } = &endpoint.via
+        else {
+            continue;
+        };
         if mode(&modes, endpoint) != PLAIN {
             continue;
         }
         let domain = format!("mtls:{trust_domain}");
-        let count = modes.keys().filter(|name| name.split('#').next() == Some(&domain)).count();
-        let name = if count == 0 { domain } else { format!("{domain}#{count}") };
-        modes.insert(name, Mtls { sni, trust_domain, expect, names_endpoint: endpoint.remote.is_some() });
+        let count = modes
+            .keys()
+            .filter(|name| name.split('#').next() == Some(&domain))
+            .count();
+        let name = if count == 0 {
+            domain
+        } else {
+            format!("{domain}#{count}")
+        };
+        modes.insert(
+            name,
+            Mtls {
+                sni,
+                trust_domain,
+                expect,
+                names_endpoint: endpoint.remote.is_some(),
+            },
+        );
     }
     modes
 }
@@ -77,23 +106,33 @@ pub fn plain() -> TransportSocket {
 }
 
 /// Sends a PROXY header before the data of `inner`.
-pub(crate) fn after_proxy_header(version: ProxyProtocolVersion, inner: TransportSocket) -> TransportSocket {
+pub(crate) fn after_proxy_header(
+    version: ProxyProtocolVersion,
+    inner: TransportSocket,
+) -> TransportSocket {
     let version = match version {
         ProxyProtocolVersion::V1 => Version::V1,
         ProxyProtocolVersion::V2 => Version::V2,
     };
     let transport = ProxyProtocolUpstreamTransport {
-        config: Some(ProxyProtocolConfig { version: version.into() }),
+        config: Some(ProxyProtocolConfig {
+            version: version.into(),
+        }),
         transport_socket: Some(inner),
     };
-    socket("envoy.transport_sockets.upstream_proxy_protocol", &transport)
+    socket(
+        "envoy.transport_sockets.upstream_proxy_protocol",
+        &transport,
+    )
 }
 
 /// mTLS to an endpoint. Envoy accepts only the expected SPIFFE ids, and only from the trust domain of the endpoint.
 pub fn upstream(mtls: &Mtls<'_>, alpn: &[&str]) -> TransportSocket {
     let domain = mtls.trust_domain;
     let mut expected: Vec<_> = match mtls.expect {
-        ExpectedPeer::AnyOfNamespace(ns) => vec![uri(prefix(format!("spiffe://{domain}/ns/{ns}/sa/")))],
+        ExpectedPeer::AnyOfNamespace(ns) => {
+            vec![uri(prefix(format!("spiffe://{domain}/ns/{ns}/sa/")))]
+        }
         ExpectedPeer::OneOf(ids) => {
             let ids = ids.iter().filter(|id| id.trust_domain() == domain);
             ids.map(|id| uri(exact(id.to_string()))).collect()
@@ -109,7 +148,10 @@ pub fn upstream(mtls: &Mtls<'_>, alpn: &[&str]) -> TransportSocket {
         tls_maximum_protocol_version: TlsProtocol::TlSv13.into(),
         cipher_suites: Vec::new(),
     };
-    let common = tls::CommonTlsContext { tls_params: Some(tls13), ..common(alpn, expected) };
+    let common = tls::CommonTlsContext {
+        tls_params: Some(tls13),
+        ..common(alpn, expected)
+    };
     let context = tls::UpstreamTlsContext {
         common_tls_context: Some(common),
         sni: mtls.sni.to_owned(),
@@ -131,8 +173,9 @@ fn uri(matcher: StringMatcher) -> tls::SubjectAltNameMatcher {
 /// mTLS from clients of these trust domains. The RBAC filter alone would let others receive what a server sends first.
 pub fn downstream<'a>(domains: impl Iterator<Item = &'a TrustDomain>) -> TransportSocket {
     // The last one matches no client. An empty list would match all.
-    let expected =
-        domains.map(|domain| prefix(format!("spiffe://{domain}/"))).chain([exact("spiffe://".to_owned())]);
+    let expected = domains
+        .map(|domain| prefix(format!("spiffe://{domain}/")))
+        .chain([exact("spiffe://".to_owned())]);
     server(&ALPN_DOWNSTREAM, expected.map(uri).collect())
 }
 
@@ -151,7 +194,12 @@ pub(crate) fn from_only(client: &SpiffeId) -> TransportSocket {
 pub(crate) fn to_only(server: &SpiffeId, sni: &str) -> TransportSocket {
     let expect = &ExpectedPeer::OneOf([server.clone()].into());
     upstream(
-        &Mtls { sni, trust_domain: server.trust_domain(), expect, names_endpoint: false },
+        &Mtls {
+            sni,
+            trust_domain: server.trust_domain(),
+            expect,
+            names_endpoint: false,
+        },
         &ALPN_UPSTREAM,
     )
 }
@@ -161,7 +209,9 @@ fn server(alpn: &[&str], expected: Vec<tls::SubjectAltNameMatcher>) -> Transport
         common_tls_context: Some(common(alpn, expected)),
         require_client_certificate: Some(true),
         // A resumed session does not check the client's certificate again.
-        session_ticket_keys_type: Some(SessionTicketKeysType::DisableStatelessSessionResumption(true)),
+        session_ticket_keys_type: Some(SessionTicketKeysType::DisableStatelessSessionResumption(
+            true,
+        )),
         disable_stateful_session_resumption: true,
         ..tls::DownstreamTlsContext::default()
     };
@@ -169,7 +219,10 @@ fn server(alpn: &[&str], expected: Vec<tls::SubjectAltNameMatcher>) -> Transport
 }
 
 fn common(alpn: &[&str], expected: Vec<tls::SubjectAltNameMatcher>) -> tls::CommonTlsContext {
-    let secret = |name: &str| tls::SdsSecretConfig { name: name.to_owned(), sds_config: Some(ads()) };
+    let secret = |name: &str| tls::SdsSecretConfig {
+        name: name.to_owned(),
+        sds_config: Some(ads()),
+    };
     let validation = CombinedCertificateValidationContext {
         default_validation_context: Some(tls::CertificateValidationContext {
             match_typed_subject_alt_names: expected,
@@ -186,5 +239,8 @@ fn common(alpn: &[&str], expected: Vec<tls::SubjectAltNameMatcher>) -> tls::Comm
 }
 
 pub(crate) fn socket<M: Message + Name>(name: &str, config: &M) -> TransportSocket {
-    TransportSocket { name: name.to_owned(), config_type: Some(ConfigType::TypedConfig(any(config))) }
+    TransportSocket {
+        name: name.to_owned(),
+        config_type: Some(ConfigType::TypedConfig(any(config))),
+    }
 }

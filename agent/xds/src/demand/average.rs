@@ -33,7 +33,11 @@ pub(super) struct RateAverage {
 /// An idle service.
 impl Default for RateAverage {
     fn default() -> Self {
-        Self { samples: vec![Rate::ZERO; WINDOW].into(), settling: 0, published: Rate::ZERO }
+        Self {
+            samples: vec![Rate::ZERO; WINDOW].into(),
+            settling: 0,
+            published: Rate::ZERO,
+        }
     }
 }
 
@@ -49,8 +53,11 @@ impl RateAverage {
             self.samples.truncate(newer);
             self.settling = SETTLING_SAMPLES;
         }
-        let mean = self.samples.iter().map(|rate| rate.millis()).sum::<u64>() / self.samples.len() as u64;
-        if mean.abs_diff(self.published.millis()) * 100 > self.published.millis() * MIN_PUBLISHED_PERCENT {
+        let mean =
+            self.samples.iter().map(|rate| rate.millis()).sum::<u64>() / self.samples.len() as u64;
+        if mean.abs_diff(self.published.millis()) * 100
+            > self.published.millis() * MIN_PUBLISHED_PERCENT
+        {
             self.published = Rate::from_millis(mean);
         }
         self.published
@@ -59,15 +66,20 @@ impl RateAverage {
     /// The number of samples since the most significant change, if there is any.
     fn find_change(&self, covered_seconds: f64) -> Option<usize> {
         // Samples repeat the last reports, so the first sample is already as exact as the time that these reports cover.
-        let seconds = |samples: usize| (samples as f64 * SAMPLE_INTERVAL.as_secs_f64()).max(covered_seconds);
+        let seconds =
+            |samples: usize| (samples as f64 * SAMPLE_INTERVAL.as_secs_f64()).max(covered_seconds);
         let total: f64 = self.samples.iter().map(|rate| rate.as_f64()).sum();
         let (mut newer_sum, mut strongest, mut change) = (0.0, SIGNIFICANCE, None);
         for (newer, rate) in (1..self.samples.len()).zip(&self.samples) {
             newer_sum += rate.as_f64();
             let older = self.samples.len() - newer;
-            let (after, before) = (newer_sum / newer as f64, (total - newer_sum).max(0.0) / older as f64);
+            let (after, before) = (
+                newer_sum / newer as f64,
+                (total - newer_sum).max(0.0) / older as f64,
+            );
             let difference = (after - before).abs();
-            if difference <= before * MIN_CHANGE || (after < before && newer < MIN_DECREASE_SAMPLES) {
+            if difference <= before * MIN_CHANGE || (after < before && newer < MIN_DECREASE_SAMPLES)
+            {
                 continue;
             }
             let deviations =

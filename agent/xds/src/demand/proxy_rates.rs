@@ -45,14 +45,23 @@ pub(super) struct RateSample {
 impl RateSample {
     /// The seconds that one report would have to cover to be as exact. At least [`PROXY_INTERVAL`].
     pub(super) fn covered_seconds(self) -> f64 {
-        let seconds = if self.variance > 0.0 { self.rate.as_f64() / self.variance } else { 0.0 };
+        let seconds = if self.variance > 0.0 {
+            self.rate.as_f64() / self.variance
+        } else {
+            0.0
+        };
         seconds.max(PROXY_INTERVAL.as_secs_f64())
     }
 }
 
 impl ProxyRates {
     /// Replaces the last report of a proxy.
-    pub(super) fn record(&mut self, reporter: Reporter<'_>, calls: Vec<(&ServiceId, u32)>, now: Instant) {
+    pub(super) fn record(
+        &mut self,
+        reporter: Reporter<'_>,
+        calls: Vec<(&ServiceId, u32)>,
+        now: Instant,
+    ) {
         if calls.is_empty() && !self.0.contains_key(reporter.namespace) {
             return;
         }
@@ -60,18 +69,37 @@ impl ProxyRates {
         let last = namespace.by_proxy.remove(reporter.name);
         namespace.count -= last.as_ref().map_or(0, |last| last.rates.len());
         // A late report covers more time. An early one follows a report that was delayed on its way.
-        let elapsed = last.filter(|last| now < last.expires_at).map(|last| now.duration_since(last.at));
+        let elapsed = last
+            .filter(|last| now < last.expires_at)
+            .map(|last| now.duration_since(last.at));
         let interval = elapsed.unwrap_or_default().max(reporter.interval);
         let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
-        let is_busy = calls.iter().map(|(_, calls)| u64::from(*calls)).sum::<u64>() >= BUSY_CALLS;
-        let expires_at = now + if is_busy { reporter.interval + GRACE } else { interval };
-        let rates = calls.into_iter().map(|(id, calls)| (id.clone(), Rate::of(calls.into(), interval_ms)));
+        let is_busy = calls
+            .iter()
+            .map(|(_, calls)| u64::from(*calls))
+            .sum::<u64>()
+            >= BUSY_CALLS;
+        let expires_at = now
+            + if is_busy {
+                reporter.interval + GRACE
+            } else {
+                interval
+            };
+        let rates = calls
+            .into_iter()
+            .map(|(id, calls)| (id.clone(), Rate::of(calls.into(), interval_ms)));
         let rates: Vec<_> = rates.take(MAX_RATES - namespace.count).collect();
         if !rates.is_empty() {
             namespace.count += rates.len();
-            namespace
-                .by_proxy
-                .insert(reporter.name.to_owned(), LastReport { at: now, expires_at, interval, rates });
+            namespace.by_proxy.insert(
+                reporter.name.to_owned(),
+                LastReport {
+                    at: now,
+                    expires_at,
+                    interval,
+                    rates,
+                },
+            );
         }
     }
 

@@ -26,7 +26,9 @@ pub(super) fn patched(chain: &FilterChain, patches: &[&Patch]) -> FilterChain {
                 insert_network(&mut chain.filters, position, filter)
             }
             Operation::InsertHttpFilter(position, filter) => {
-                edit_manager(&mut chain, |manager| insert_http(&mut manager.http_filters, position, filter));
+                edit_manager(&mut chain, |manager| {
+                    insert_http(&mut manager.http_filters, position, filter)
+                });
             }
             Operation::MergeRoutes(_, fields) => edit_manager(&mut chain, |manager| {
                 if let Some(RouteSpecifier::RouteConfig(inline)) = &mut manager.route_specifier {
@@ -44,7 +46,10 @@ pub(super) fn patched(chain: &FilterChain, patches: &[&Patch]) -> FilterChain {
     chain
 }
 
-pub(super) fn edit_manager(chain: &mut FilterChain, change: impl FnOnce(&mut HttpConnectionManager)) {
+pub(super) fn edit_manager(
+    chain: &mut FilterChain,
+    change: impl FnOnce(&mut HttpConnectionManager),
+) {
     if let Some(proxy) = proxy(chain) {
         edit(proxy, change);
     }
@@ -60,8 +65,14 @@ fn proxy(chain: &mut FilterChain) -> Option<&mut prost_types::Any> {
 /// The chains of a gateway have names such as `ingress_443/example.com#1a2b`.
 fn matches(patch: &Patch, chain: &FilterChain) -> bool {
     chain.name != external::TLS
-        && patch.sni.as_ref().is_none_or(|sni| chain.name.split(['/', '#']).nth(1) == Some(sni))
-        && patch.proxy.as_ref().is_none_or(|name| chain.filters.iter().any(|filter| filter.name == *name))
+        && patch
+            .sni
+            .as_ref()
+            .is_none_or(|sni| chain.name.split(['/', '#']).nth(1) == Some(sni))
+        && patch
+            .proxy
+            .as_ref()
+            .is_none_or(|name| chain.filters.iter().any(|filter| filter.name == *name))
 }
 
 /// `None` if the position refers to a missing filter.
@@ -70,33 +81,52 @@ pub(super) fn index(position: &Position, names: &[&str]) -> Option<usize> {
         Position::First => Some(0),
         Position::Last => Some(names.len()),
         Position::Before(name) => names.iter().position(|other| other == name),
-        Position::After(name) => names.iter().rposition(|other| other == name).map(|index| index + 1),
+        Position::After(name) => names
+            .iter()
+            .rposition(|other| other == name)
+            .map(|index| index + 1),
     }
 }
 
 fn insert_network(filters: &mut Vec<Filter>, position: &Position, new: &Extension) {
     let names: Vec<_> = filters.iter().map(|filter| filter.name.as_str()).collect();
     if let Some(index) = index(position, &names) {
-        let config_type = Some(ConfigType::TypedConfig(json::pack(&new.type_url, &new.config)));
+        let config_type = Some(ConfigType::TypedConfig(json::pack(
+            &new.type_url,
+            &new.config,
+        )));
         filters.insert(
             index.min(filters.len().saturating_sub(1)),
-            Filter { name: new.name.clone(), config_type },
+            Filter {
+                name: new.name.clone(),
+                config_type,
+            },
         );
     }
 }
 
 fn insert_http(filters: &mut Vec<HttpFilter>, position: &Position, new: &Extension) {
-    let names: Vec<_> = filters.iter().map(|filter| security::envoy_name(&filter.name)).collect();
+    let names: Vec<_> = filters
+        .iter()
+        .map(|filter| security::envoy_name(&filter.name))
+        .collect();
     let router = filters.len().saturating_sub(1);
     // In Istio, each connection manager has these, between authorization and the router.
     let always = ["cors", "fault", "grpc_stats"].map(|name| format!("envoy.filters.http.{name}"));
     let is_implied =
         matches!(position, Position::Before(name) | Position::After(name) if always.contains(name));
     if let Some(index) = index(position, &names).or_else(|| is_implied.then_some(router)) {
-        let config_type = Some(http_filter::ConfigType::TypedConfig(json::pack(&new.type_url, &new.config)));
+        let config_type = Some(http_filter::ConfigType::TypedConfig(json::pack(
+            &new.type_url,
+            &new.config,
+        )));
         filters.insert(
             index.min(router),
-            HttpFilter { name: new.name.clone(), config_type, ..HttpFilter::default() },
+            HttpFilter {
+                name: new.name.clone(),
+                config_type,
+                ..HttpFilter::default()
+            },
         );
     }
 }

@@ -17,18 +17,25 @@ static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the descriptors are generated"));
 
 pub(super) fn pack(type_url: &str, config: &Value) -> Any {
-    any(&TypedStruct { type_url: type_url.to_owned(), value: config.as_object().map(to_struct) })
+    any(&TypedStruct {
+        type_url: type_url.to_owned(),
+        value: config.as_object().map(to_struct),
+    })
 }
 
 /// The type of a configuration, whether it is JSON or not.
 pub(super) fn type_of(config: &Any) -> String {
-    config.to_msg::<TypedStruct>().map_or_else(|_| config.type_url.clone(), |packed| packed.type_url)
+    config
+        .to_msg::<TypedStruct>()
+        .map_or_else(|_| config.type_url.clone(), |packed| packed.type_url)
 }
 
 /// Merges fields into one of the agent's messages.
 pub(super) fn merge_into(message: &mut Any, patches: &[&Extension]) {
     if let Some(mut merged) = patches.first().and_then(|_| to_json(message)) {
-        patches.iter().for_each(|patch| merge(&mut merged, &patch.config));
+        patches
+            .iter()
+            .for_each(|patch| merge(&mut merged, &patch.config));
         // Envoy rejects a limit for one header above that for all.
         if let Some(all) = merged.get("maxRequestHeadersKb").and_then(Value::as_u64)
             && let Some(Value::Object(http2)) = merged.get_mut("http2ProtocolOptions")
@@ -41,7 +48,10 @@ pub(super) fn merge_into(message: &mut Any, patches: &[&Extension]) {
 
 /// `None` if the JSON does not fit the agent's definition of the message.
 pub(super) fn decode<M: Name + Default>(json: &Value) -> Option<M> {
-    DynamicMessage::deserialize(POOL.get_message_by_name(&M::full_name())?, json).ok()?.transcode_to().ok()
+    DynamicMessage::deserialize(POOL.get_message_by_name(&M::full_name())?, json)
+        .ok()?
+        .transcode_to()
+        .ok()
 }
 
 fn to_json(message: &Any) -> Option<Value> {
@@ -56,8 +66,11 @@ fn merge(target: &mut Value, patch: &Value) {
         (_, Value::Null) => {}
         (Value::Object(fields), Value::Object(changes)) => {
             for (name, change) in changes {
-                let name =
-                    fields.keys().find(|known| spelling(known) == spelling(name)).unwrap_or(name).clone();
+                let name = fields
+                    .keys()
+                    .find(|known| spelling(known) == spelling(name))
+                    .unwrap_or(name)
+                    .clone();
                 merge(fields.entry(name).or_insert(Value::Null), change);
             }
         }
@@ -67,7 +80,12 @@ fn merge(target: &mut Value, patch: &Value) {
 }
 
 fn to_struct(fields: &Map<String, Value>) -> Struct {
-    Struct { fields: fields.iter().map(|(name, value)| (name.clone(), to_value(value))).collect() }
+    Struct {
+        fields: fields
+            .iter()
+            .map(|(name, value)| (name.clone(), to_value(value)))
+            .collect(),
+    }
 }
 
 fn to_value(value: &Value) -> prost_types::Value {
@@ -76,7 +94,9 @@ fn to_value(value: &Value) -> prost_types::Value {
         Value::Bool(value) => Kind::BoolValue(*value),
         Value::Number(number) => Kind::NumberValue(number.as_f64().unwrap_or_default()),
         Value::String(text) => Kind::StringValue(text.clone()),
-        Value::Array(items) => Kind::ListValue(ListValue { values: items.iter().map(to_value).collect() }),
+        Value::Array(items) => Kind::ListValue(ListValue {
+            values: items.iter().map(to_value).collect(),
+        }),
         Value::Object(fields) => Kind::StructValue(to_struct(fields)),
     }
     .into()

@@ -16,13 +16,23 @@ use crate::common::messages::duration;
 
 pub(super) fn apply_settings(listener: &mut Listener, patches: &[&Patch]) {
     for Patch { operation, .. } in patches {
-        let Operation::MergeListener(settings, _) = operation else { continue };
-        listener.per_connection_buffer_limit_bytes =
-            settings.buffer_limit_bytes.or(listener.per_connection_buffer_limit_bytes);
-        listener.listener_filters_timeout =
-            settings.filters_timeout.map(duration).or(listener.listener_filters_timeout);
+        let Operation::MergeListener(settings, _) = operation else {
+            continue;
+        };
+        listener.per_connection_buffer_limit_bytes = settings
+            .buffer_limit_bytes
+            .or(listener.per_connection_buffer_limit_bytes);
+        listener.listener_filters_timeout = settings
+            .filters_timeout
+            .map(duration)
+            .or(listener.listener_filters_timeout);
         listener.continue_on_listener_filters_timeout |= settings.continues_after_timeout;
-        if let Some(Keepalive { time, interval, probes }) = settings.keepalive {
+        if let Some(Keepalive {
+            time,
+            interval,
+            probes,
+        }) = settings.keepalive
+        {
             let seconds = |time: Option<Duration>| u32::try_from(time?.as_secs()).ok();
             let keepalive = listener.tcp_keepalive.get_or_insert_default();
             keepalive.keepalive_time = seconds(time).or(keepalive.keepalive_time);
@@ -37,7 +47,10 @@ pub(super) fn apply_settings(listener: &mut Listener, patches: &[&Patch]) {
 }
 
 pub(super) fn insert_listener_filters(
-    Listener { listener_filters: filters, .. }: &mut Listener,
+    Listener {
+        listener_filters: filters,
+        ..
+    }: &mut Listener,
     patches: &[&Patch],
 ) {
     for Patch { operation, .. } in patches {
@@ -52,7 +65,8 @@ pub(super) fn insert_listener_filters(
         };
         let names: Vec<_> = filters.iter().map(|other| other.name.as_str()).collect();
         // The header of the PROXY protocol precedes what other filters read.
-        let position = if filter.type_url.ends_with(".ProxyProtocol") && *position == Position::Last {
+        let position = if filter.type_url.ends_with(".ProxyProtocol") && *position == Position::Last
+        {
             &Position::First
         } else {
             position
@@ -60,10 +74,17 @@ pub(super) fn insert_listener_filters(
         if let Some(index) = chain::index(position, &names)
             && !filters.iter().any(has_type)
         {
-            let config_type = Some(ConfigType::TypedConfig(json::pack(&filter.type_url, &filter.config)));
+            let config_type = Some(ConfigType::TypedConfig(json::pack(
+                &filter.type_url,
+                &filter.config,
+            )));
             filters.insert(
                 index,
-                ListenerFilter { name: filter.name.clone(), config_type, ..ListenerFilter::default() },
+                ListenerFilter {
+                    name: filter.name.clone(),
+                    config_type,
+                    ..ListenerFilter::default()
+                },
             );
         }
     }

@@ -39,32 +39,61 @@ impl ProxyPatches {
         if wanted != self.wanted {
             let mut accepted = std::mem::take(&mut self.accepted);
             accepted.retain(|name, _| wanted.iter().any(|(wanted, _)| wanted == name));
-            *self = Self { active: wanted.clone(), wanted, accepted, ..Self::default() };
+            *self = Self {
+                active: wanted.clone(),
+                wanted,
+                accepted,
+                ..Self::default()
+            };
         }
         if self.active.is_empty() {
             return;
         }
-        let patches: Vec<&Patch> = self.active.iter().map(|(_, patch)| patch.as_ref()).collect();
+        let patches: Vec<&Patch> = self
+            .active
+            .iter()
+            .map(|(_, patch)| patch.as_ref())
+            .collect();
         let listeners = snapshot.resources_mut(ResourceType::Listener);
-        let key = (listeners.version(), self.active.clone(), self.proven.clone());
+        let key = (
+            listeners.version(),
+            self.active.clone(),
+            self.proven.clone(),
+        );
         let patched = self.listeners.get(key, |(_, active, proven)| {
-            let unproven = active.iter().enumerate().filter(|(_, (name, _))| !proven.contains(name));
+            let unproven = active
+                .iter()
+                .enumerate()
+                .filter(|(_, (name, _))| !proven.contains(name));
             let probes: Vec<_> = unproven
-                .filter_map(|(index, (name, _))| Some((name, probe(name, patches.get(..=index)?, plain)?)))
+                .filter_map(|(index, (name, _))| {
+                    Some((name, probe(name, patches.get(..=index)?, plain)?))
+                })
                 .collect();
-            self.probes =
-                probes.iter().map(|(patch, (probe, _))| (probe.clone(), (*patch).clone())).collect();
+            self.probes = probes
+                .iter()
+                .map(|(patch, (probe, _))| (probe.clone(), (*patch).clone()))
+                .collect();
             let patched = listeners
                 .iter()
                 .map(|(name, listener)| (name.clone(), envoy_filter::patch(listener, &patches)));
-            Resources::shared(patched.chain(probes.into_iter().map(|(_, probe)| probe)).collect())
+            Resources::shared(
+                patched
+                    .chain(probes.into_iter().map(|(_, probe)| probe))
+                    .collect(),
+            )
         });
         listeners.clone_from(&patched);
-        let gateway =
-            if let Role::Ingress(Some((_, gateway))) = proxy.role { Some(&**gateway) } else { None };
+        let gateway = if let Role::Ingress(Some((_, gateway))) = proxy.role {
+            Some(&**gateway)
+        } else {
+            None
+        };
         let routes = snapshot.resources_mut(ResourceType::Route);
         let key = (routes.version(), self.active.clone());
-        let patched = self.routes.get(key, |_| envoy_filter::patch_routes(gateway, routes, &patches));
+        let patched = self.routes.get(key, |_| {
+            envoy_filter::patch_routes(gateway, routes, &patches)
+        });
         routes.clone_from(&patched);
         let [clusters, endpoints] = envoy_filter::clusters(proxy.ir, proxy.namespace, &patches);
         snapshot.add(ResourceType::Cluster, clusters);
@@ -74,8 +103,14 @@ impl ProxyPatches {
     /// Records that Envoy has accepted all listeners. Returns whether there are probes to remove.
     pub(crate) fn accept(&mut self) -> bool {
         let has_probes = !self.probes.is_empty();
-        self.proven.extend(self.probes.drain(..).map(|(_, patch)| patch));
-        self.accepted.extend(self.active.iter().filter(|(name, _)| self.proven.contains(name)).cloned());
+        self.proven
+            .extend(self.probes.drain(..).map(|(_, patch)| patch));
+        self.accepted.extend(
+            self.active
+                .iter()
+                .filter(|(name, _)| self.proven.contains(name))
+                .cloned(),
+        );
         has_probes
     }
 

@@ -13,12 +13,23 @@ use super::values::{latencies, to_u32, to_u64};
 
 /// Whether the cluster imports the service, and the target exists. Any pod can send statistics, and invented names would displace others.
 pub(crate) fn is_known(config: &Clusterset, (service, target): &ImportKey) -> bool {
-    let first = ServicePortId { service: service.clone(), port: NonZeroU16::MIN };
-    let imported = config.imports.range(first..).next().is_some_and(|(port, _)| port.service == *service);
+    let first = ServicePortId {
+        service: service.clone(),
+        port: NonZeroU16::MIN,
+    };
+    let imported = config
+        .imports
+        .range(first..)
+        .next()
+        .is_some_and(|(port, _)| port.service == *service);
     imported
-        && target
-            .as_ref()
-            .is_none_or(|target| config.trust.cluster_domains.values().any(|cluster| cluster == target))
+        && target.as_ref().is_none_or(|target| {
+            config
+                .trust
+                .cluster_domains
+                .values()
+                .any(|cluster| cluster == target)
+        })
 }
 
 /// The requests to one service, in total or to one cluster.
@@ -42,8 +53,10 @@ struct ServiceStats {
 pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats> {
     let mut services: BTreeMap<ServicePortId, ServiceStats> = BTreeMap::new();
     for family in metrics {
-        let Some((service, stat)) =
-            family.name.as_deref().and_then(|name| parse_name(str::from_utf8(name).ok()?))
+        let Some((service, stat)) = family
+            .name
+            .as_deref()
+            .and_then(|name| parse_name(str::from_utf8(name).ok()?))
         else {
             continue;
         };
@@ -52,15 +65,28 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats
         }
     }
     let mut traffic = BTreeMap::<_, TrafficStats>::new();
-    for (ServicePortId { service, .. }, ServiceStats { connections, http_connections, all, by_cluster }) in
-        services
+    for (
+        ServicePortId { service, .. },
+        ServiceStats {
+            connections,
+            http_connections,
+            all,
+            by_cluster,
+        },
+    ) in services
     {
-        let served: u64 = by_cluster.values().map(|requests| u64::from(requests.completed)).sum();
+        let served: u64 = by_cluster
+            .values()
+            .map(|requests| u64::from(requests.completed))
+            .sum();
         for (cluster, requests) in &by_cluster {
             // Envoy has no connections and bytes by zone, so they are divided in proportion to the requests.
             let mut stats = part(&connections, requests.completed.into(), served);
             requests.add_to(&mut stats);
-            traffic.entry((service.clone(), Some(cluster.clone()))).or_default().add(&stats);
+            traffic
+                .entry((service.clone(), Some(cluster.clone())))
+                .or_default()
+                .add(&stats);
         }
         let failed = connections.failed_connections;
         let mut rest = if served == 0 {
@@ -70,15 +96,31 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats
                 ..connections
             }
         } else {
-            TrafficStats { connections: failed, failed_connections: failed, ..TrafficStats::default() }
+            TrafficStats {
+                connections: failed,
+                failed_connections: failed,
+                ..TrafficStats::default()
+            }
         };
-        let of_clusters =
-            |count: fn(&Requests) -> u32| by_cluster.values().map(count).fold(0_u32, u32::saturating_add);
+        let of_clusters = |count: fn(&Requests) -> u32| {
+            by_cluster
+                .values()
+                .map(count)
+                .fold(0_u32, u32::saturating_add)
+        };
         // Requests that reached no cluster. The latencies of the others are part of the sum.
         let unserved = Requests {
-            completed: all.completed.saturating_sub(of_clusters(|requests| requests.completed)),
-            failed: all.failed.saturating_sub(of_clusters(|requests| requests.failed)),
-            time: if by_cluster.is_empty() { all.time } else { None },
+            completed: all
+                .completed
+                .saturating_sub(of_clusters(|requests| requests.completed)),
+            failed: all
+                .failed
+                .saturating_sub(of_clusters(|requests| requests.failed)),
+            time: if by_cluster.is_empty() {
+                all.time
+            } else {
+                None
+            },
         };
         unserved.add_to(&mut rest);
         traffic.entry((service, None)).or_default().add(&rest);
@@ -90,7 +132,9 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats
 /// The part `requests` of `all` requests of the successful connections and their bytes.
 fn part(connections: &TrafficStats, requests: u64, all: u64) -> TrafficStats {
     let part = |value: u64| value.saturating_mul(requests).checked_div(all).unwrap_or(0);
-    let successful = connections.connections.saturating_sub(connections.failed_connections);
+    let successful = connections
+        .connections
+        .saturating_sub(connections.failed_connections);
     TrafficStats {
         connections: u32::try_from(part(successful.into())).unwrap_or(u32::MAX),
         bytes_sent: part(connections.bytes_sent),
@@ -103,15 +147,27 @@ fn part(connections: &TrafficStats, requests: u64, all: u64) -> TrafficStats {
 pub(super) fn parse_name(name: &str) -> Option<(ServicePortId, &str)> {
     let (cluster, stat) = name.strip_prefix("cluster.")?.split_once('.')?;
     let (service, port) = cluster.rsplit_once('_')?;
-    Some((ServicePortId { service: service.parse().ok()?, port: port.parse().ok()? }, stat))
+    Some((
+        ServicePortId {
+            service: service.parse().ok()?,
+            port: port.parse().ok()?,
+        },
+        stat,
+    ))
 }
 
 fn record(stats: &mut ServiceStats, stat: &str, metric: &Metric) {
-    let value = metric.counter.as_ref().and_then(|counter| counter.value).unwrap_or_default();
+    let value = metric
+        .counter
+        .as_ref()
+        .and_then(|counter| counter.value)
+        .unwrap_or_default();
     let (count, bytes) = (to_u32(value), to_u64(value));
     let connections = &mut stats.connections;
     match stat {
-        "upstream_cx_total" => connections.connections = connections.connections.saturating_add(count),
+        "upstream_cx_total" => {
+            connections.connections = connections.connections.saturating_add(count)
+        }
         "upstream_cx_connect_attempts_exceeded" | "upstream_cx_none_healthy" => {
             connections.connections = connections.connections.saturating_add(count);
             connections.failed_connections = connections.failed_connections.saturating_add(count);
@@ -129,10 +185,16 @@ fn record(stats: &mut ServiceStats, stat: &str, metric: &Metric) {
         _ => match stat.strip_prefix("zone.") {
             None => stats.all.record(stat, count, metric),
             Some(zones) => {
-                let target = zones.split_once('.').and_then(|(_from, rest)| rest.split_once('.'));
+                let target = zones
+                    .split_once('.')
+                    .and_then(|(_from, rest)| rest.split_once('.'));
                 let Some((to, stat)) = target else { return };
                 if let Ok(cluster) = to.parse() {
-                    stats.by_cluster.entry(cluster).or_default().record(stat, count, metric);
+                    stats
+                        .by_cluster
+                        .entry(cluster)
+                        .or_default()
+                        .record(stat, count, metric);
                 }
             }
         },
@@ -167,15 +229,32 @@ mod tests {
 
     fn counter(name: &str, value: f64) -> MetricFamily {
         let counter = Some(Counter { value: Some(value) });
-        MetricFamily { name: Some(name.into()), metric: vec![Metric { counter, ..Metric::default() }] }
+        MetricFamily {
+            name: Some(name.into()),
+            metric: vec![Metric {
+                counter,
+                ..Metric::default()
+            }],
+        }
     }
 
     fn summary(name: &str, quantiles: &[(f64, f64)]) -> MetricFamily {
-        let quantile =
-            |(quantile, value): &(f64, f64)| Quantile { quantile: Some(*quantile), value: Some(*value) };
-        let summary = Summary { quantile: quantiles.iter().map(quantile).collect(), ..Summary::default() };
-        let metric = Metric { summary: Some(summary), ..Metric::default() };
-        MetricFamily { name: Some(name.into()), metric: vec![metric] }
+        let quantile = |(quantile, value): &(f64, f64)| Quantile {
+            quantile: Some(*quantile),
+            value: Some(*value),
+        };
+        let summary = Summary {
+            quantile: quantiles.iter().map(quantile).collect(),
+            ..Summary::default()
+        };
+        let metric = Metric {
+            summary: Some(summary),
+            ..Metric::default()
+        };
+        MetricFamily {
+            name: Some(name.into()),
+            metric: vec![metric],
+        }
     }
 
     #[test]
@@ -185,7 +264,10 @@ mod tests {
             counter("cluster.demo/echo_80.upstream_cx_tx_bytes_total", 5e9),
             counter("cluster.demo/echo_80.upstream_rq_completed", 10.0),
             counter("cluster.demo/echo_80.upstream_rq_5xx", 1.0),
-            counter("cluster.demo/echo_80.zone.east.west.upstream_rq_completed", 9.0),
+            counter(
+                "cluster.demo/echo_80.zone.east.west.upstream_rq_completed",
+                9.0,
+            ),
             summary(
                 "cluster.demo/echo_80.zone.east.west.upstream_rq_time",
                 &[(0.0, 1.0), (0.5, 5.0), (0.99, 80.0), (1.0, 90.0)],
@@ -193,7 +275,10 @@ mod tests {
             counter("cluster.isthmus_agent.upstream_cx_total", 1.0),
             counter("cluster.inbound/demo/echo_80.upstream_cx_total", 1.0),
             counter("cluster.demo/echo_81.upstream_rq_completed", 0.0),
-            counter("cluster.demo/echo_81.zone.east.west.upstream_rq_completed", 0.0),
+            counter(
+                "cluster.demo/echo_81.zone.east.west.upstream_rq_completed",
+                0.0,
+            ),
             counter("cluster.demo/idle_80.upstream_cx_total", 0.0),
             counter("cluster.demo/slow_80.upstream_cx_total", 1.0),
             counter("cluster.demo/slow_80.upstream_cx_http1_total", 1.0),
@@ -201,21 +286,40 @@ mod tests {
         ]);
         let keys: Vec<String> = traffic
             .keys()
-            .map(|(service, target)| format!("{service} {}", target.as_ref().map_or("", ClusterId::as_str)))
+            .map(|(service, target)| {
+                format!(
+                    "{service} {}",
+                    target.as_ref().map_or("", ClusterId::as_str)
+                )
+            })
             .collect();
         assert_eq!(keys, ["demo/echo ", "demo/echo west"]);
-        let [rest, west] =
-            [None, Some(testing::parse("west"))].map(|to| &traffic[&(testing::parse("demo/echo"), to)]);
-        assert_eq!((west.connections, west.bytes_sent, west.requests), (2, 5_000_000_000, 9));
-        assert_eq!((rest.connections, rest.requests, rest.failed_requests), (0, 1, 1));
-        assert!(west.latencies.percentile(50).unwrap().abs_diff(5_000) < 400, "{west:?}");
+        let [rest, west] = [None, Some(testing::parse("west"))]
+            .map(|to| &traffic[&(testing::parse("demo/echo"), to)]);
+        assert_eq!(
+            (west.connections, west.bytes_sent, west.requests),
+            (2, 5_000_000_000, 9)
+        );
+        assert_eq!(
+            (rest.connections, rest.requests, rest.failed_requests),
+            (0, 1, 1)
+        );
+        assert!(
+            west.latencies.percentile(50).unwrap().abs_diff(5_000) < 400,
+            "{west:?}"
+        );
     }
 
     #[test]
     fn invalid_numbers_are_ignored() {
-        let time =
-            summary("cluster.demo/echo_80.upstream_rq_time", &[(f64::NAN, f64::NAN), (1.0, f64::INFINITY)]);
-        let traffic = read(&[counter("cluster.demo/echo_80.upstream_rq_completed", f64::NAN), time]);
+        let time = summary(
+            "cluster.demo/echo_80.upstream_rq_time",
+            &[(f64::NAN, f64::NAN), (1.0, f64::INFINITY)],
+        );
+        let traffic = read(&[
+            counter("cluster.demo/echo_80.upstream_rq_completed", f64::NAN),
+            time,
+        ]);
         assert!(traffic.is_empty());
     }
 }

@@ -34,23 +34,43 @@ const MAX_GAPS: usize = 15;
 /// The calls to each imported service in one flush.
 pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ServiceId, u32> {
     let mut counters: BTreeMap<ServiceId, BTreeMap<&str, u32>> = BTreeMap::new();
-    let is_read =
-        |(_, stat): (&str, &str)| [RETRIES, CONNECT_FAILURES].contains(&stat) || ATTEMPTS.contains(&stat);
+    let is_read = |(_, stat): (&str, &str)| {
+        [RETRIES, CONNECT_FAILURES].contains(&stat) || ATTEMPTS.contains(&stat)
+    };
     for family in metrics {
-        let name = family.name.as_deref().and_then(|name| str::from_utf8(name).ok());
+        let name = family
+            .name
+            .as_deref()
+            .and_then(|name| str::from_utf8(name).ok());
         let name = name.filter(|name| name.rsplit_once('.').is_some_and(is_read));
-        let Some((port, stat)) = name.and_then(parse_name) else { continue };
-        let sum = counters.entry(port.service).or_default().entry(stat).or_default();
-        let values = family.metric.iter().filter_map(|metric| metric.counter.as_ref()?.value);
+        let Some((port, stat)) = name.and_then(parse_name) else {
+            continue;
+        };
+        let sum = counters
+            .entry(port.service)
+            .or_default()
+            .entry(stat)
+            .or_default();
+        let values = family
+            .metric
+            .iter()
+            .filter_map(|metric| metric.counter.as_ref()?.value);
         *sum = values.map(to_u32).fold(*sum, u32::saturating_add);
     }
-    counters.into_iter().map(|(id, all)| (id, calls(|name| all.get(name).copied().unwrap_or(0)))).collect()
+    counters
+        .into_iter()
+        .map(|(id, all)| (id, calls(|name| all.get(name).copied().unwrap_or(0))))
+        .collect()
 }
 
 /// The calls without their retries, from the counters of an Envoy cluster. A call for which all connections fail does not count.
 pub fn calls(counter: impl Fn(&str) -> u32) -> u32 {
     let repeated = counter(RETRIES).saturating_sub(counter(CONNECT_FAILURES));
-    ATTEMPTS.into_iter().map(counter).fold(0, u32::saturating_add).saturating_sub(repeated)
+    ATTEMPTS
+        .into_iter()
+        .map(counter)
+        .fold(0, u32::saturating_add)
+        .saturating_sub(repeated)
 }
 
 /// Learns the `stats_flush_interval` of an Envoy from the median time between the last messages of its stream.
@@ -78,7 +98,10 @@ impl FlushInterval {
         let mut sorted: Vec<Duration> = self.gaps.iter().copied().collect();
         sorted.sort_unstable();
         let median = sorted.get(sorted.len().saturating_sub(1) / 2);
-        median.copied().unwrap_or(DEFAULT_INTERVAL).min(MAX_INTERVAL)
+        median
+            .copied()
+            .unwrap_or(DEFAULT_INTERVAL)
+            .min(MAX_INTERVAL)
     }
 }
 
@@ -94,15 +117,24 @@ mod tests {
         let counters = [
             ("cluster.demo/echo_80.upstream_rq_total", 150.0),
             ("cluster.demo/echo_80.upstream_rq_completed", 100.0),
-            ("cluster.demo/echo_80.upstream_rq_pending_failure_eject", 3.0),
+            (
+                "cluster.demo/echo_80.upstream_rq_pending_failure_eject",
+                3.0,
+            ),
             ("cluster.demo/echo_80.upstream_rq_retry", 13.0),
             ("cluster.demo/echo_81.upstream_rq_total", 2.0),
             ("cluster.local/demo/echo_80.upstream_rq_total", 7.0),
             ("cluster.inbound/demo/echo_80.upstream_rq_total", 7.0),
         ];
         let metrics = counters.map(|(name, value)| {
-            let metric = Metric { counter: Some(Counter { value: Some(value) }), ..Metric::default() };
-            MetricFamily { name: Some(name.into()), metric: vec![metric] }
+            let metric = Metric {
+                counter: Some(Counter { value: Some(value) }),
+                ..Metric::default()
+            };
+            MetricFamily {
+                name: Some(name.into()),
+                metric: vec![metric],
+            }
         });
         assert_eq!(read(&metrics), [(parse("demo/echo"), 142)].into());
     }
@@ -116,7 +148,8 @@ mod tests {
             ([0, 10, 20, 30, 40, 50, 60], [5, 5, 10, 10, 10, 10, 10]),
         ] {
             let (mut flushes, start) = (FlushInterval::default(), Instant::now());
-            let intervals = arrivals.map(|at| flushes.observe(start + Duration::from_secs(at)).as_secs());
+            let intervals =
+                arrivals.map(|at| flushes.observe(start + Duration::from_secs(at)).as_secs());
             assert_eq!(intervals, expected, "{arrivals:?}");
         }
     }

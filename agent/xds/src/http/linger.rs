@@ -5,7 +5,9 @@ use std::sync::LazyLock;
 
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
 use agent_envoy_api::envoy::config::core::v3::{Address, Pipe, address};
-use agent_envoy_api::envoy::extensions::filters::http::composite::v3::{Composite, ExecuteFilterAction};
+use agent_envoy_api::envoy::extensions::filters::http::composite::v3::{
+    Composite, ExecuteFilterAction,
+};
 use agent_envoy_api::envoy::extensions::filters::http::lua::v3::Lua;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 
@@ -18,7 +20,11 @@ use crate::upstream::{cluster, endpoint};
 /// Lua cannot sleep, so the script retries a request to this cluster, which refuses connections, until a timeout.
 pub(crate) static CLUSTERS: LazyLock<ResourceSet> = LazyLock::new(|| {
     let name = "linger_timer".to_owned();
-    let nowhere = Address { address: Some(address::Address::Pipe(Pipe { path: "/dev/null".to_owned() })) };
+    let nowhere = Address {
+        address: Some(address::Address::Pipe(Pipe {
+            path: "/dev/null".to_owned(),
+        })),
+    };
     let timer = cds::Cluster {
         load_assignment: Some(endpoint::inline(name.clone(), vec![endpoint::at(nowhere)])),
         circuit_breakers: Some(cluster::disabled_circuit_breakers()),
@@ -50,6 +56,16 @@ fn for_uploads(name: &str, script: &str) -> HttpFilter {
         clear_route_cache: Some(false),
         shared_vm_id: name.to_owned(),
     };
-    let run = matcher::action(name, &ExecuteFilterAction { typed_config: Some(extension(name, &lua)) });
-    http_filter(name, &Composite { matcher: Some(matcher::unless_headers(&EXEMPT, run)) })
+    let run = matcher::action(
+        name,
+        &ExecuteFilterAction {
+            typed_config: Some(extension(name, &lua)),
+        },
+    );
+    http_filter(
+        name,
+        &Composite {
+            matcher: Some(matcher::unless_headers(&EXEMPT, run)),
+        },
+    )
 }

@@ -28,21 +28,28 @@ pub(crate) fn forward(cluster: ClusterSpecifier, hash: Option<&HashKey>) -> rds:
         timeout: Some(duration(Duration::ZERO)),
         retry_policy: Some(rds::RetryPolicy {
             retry_on: SAFE_RETRIES.to_owned(),
-            retriable_headers: vec![header(UNREACHED_HEADER, HeaderMatchSpecifier::PresentMatch(true))],
+            retriable_headers: vec![header(
+                UNREACHED_HEADER,
+                HeaderMatchSpecifier::PresentMatch(true),
+            )],
             num_retries: Some(2),
             retry_host_predicate: vec![rds::retry_policy::RetryHostPredicate {
                 name: "envoy.retry_host_predicates.previous_hosts".to_owned(),
-                config_type: Some(rds::retry_policy::retry_host_predicate::ConfigType::TypedConfig(any(
-                    &PreviousHostsPredicate {},
-                ))),
+                config_type: Some(
+                    rds::retry_policy::retry_host_predicate::ConfigType::TypedConfig(any(
+                        &PreviousHostsPredicate {},
+                    )),
+                ),
             }],
             host_selection_retry_max_attempts: 3,
             // Retries at the next priority at once, before outlier detection ejects the failed targets.
             retry_priority: Some(rds::retry_policy::RetryPriority {
                 name: "envoy.retry_priorities.previous_priorities".to_owned(),
-                config_type: Some(rds::retry_policy::retry_priority::ConfigType::TypedConfig(any(
-                    &PreviousPrioritiesConfig { update_frequency: 1 },
-                ))),
+                config_type: Some(rds::retry_policy::retry_priority::ConfigType::TypedConfig(
+                    any(&PreviousPrioritiesConfig {
+                        update_frequency: 1,
+                    }),
+                )),
             }),
             ..rds::RetryPolicy::default()
         }),
@@ -73,12 +80,21 @@ fn hash_policy(key: &HashKey) -> rds::route_action::HashPolicy {
         Cookie, CookieAttribute, FilterState, Header, PolicySpecifier, QueryParameter,
     };
     let specifier = match key {
-        HashKey::Client => PolicySpecifier::FilterState(FilterState { key: filter_state::CLIENT.to_owned() }),
-        HashKey::Header(name) => PolicySpecifier::Header(Header { header_name: name.clone() }),
+        HashKey::Client => PolicySpecifier::FilterState(FilterState {
+            key: filter_state::CLIENT.to_owned(),
+        }),
+        HashKey::Header(name) => PolicySpecifier::Header(Header {
+            header_name: name.clone(),
+        }),
         HashKey::QueryParameter(name) => {
             PolicySpecifier::QueryParameter(QueryParameter { name: name.clone() })
         }
-        HashKey::Cookie { name, path, ttl, attributes } => PolicySpecifier::Cookie(Cookie {
+        HashKey::Cookie {
+            name,
+            path,
+            ttl,
+            attributes,
+        } => PolicySpecifier::Cookie(Cookie {
             name: name.clone(),
             ttl: ttl.map(duration),
             path: path.clone().unwrap_or_default(),
@@ -89,7 +105,10 @@ fn hash_policy(key: &HashKey) -> rds::route_action::HashPolicy {
                 .collect(),
         }),
     };
-    rds::route_action::HashPolicy { policy_specifier: Some(specifier), terminal: false }
+    rds::route_action::HashPolicy {
+        policy_specifier: Some(specifier),
+        terminal: false,
+    }
 }
 
 /// A virtual host without domains that forwards all requests as [`forward`] does.
@@ -99,11 +118,21 @@ pub(crate) fn forward_all(
     hash: Option<&HashKey>,
 ) -> rds::VirtualHost {
     let route = |path| rds::Route {
-        r#match: Some(rds::RouteMatch { path_specifier: Some(path), ..rds::RouteMatch::default() }),
+        r#match: Some(rds::RouteMatch {
+            path_specifier: Some(path),
+            ..rds::RouteMatch::default()
+        }),
         action: Some(rds::route::Action::Route(forward(cluster.clone(), hash))),
         ..rds::Route::default()
     };
     // `CONNECT` requests have no path.
-    let all = [PathSpecifier::Prefix("/".to_owned()), PathSpecifier::ConnectMatcher(ConnectMatcher {})];
-    rds::VirtualHost { name, routes: all.map(route).into(), ..rds::VirtualHost::default() }
+    let all = [
+        PathSpecifier::Prefix("/".to_owned()),
+        PathSpecifier::ConnectMatcher(ConnectMatcher {}),
+    ];
+    rds::VirtualHost {
+        name,
+        routes: all.map(route).into(),
+        ..rds::VirtualHost::default()
+    }
 }

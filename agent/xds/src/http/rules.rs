@@ -40,15 +40,25 @@ pub(crate) fn routes(route: &PortRoute, context: &RouteContext<'_>) -> Vec<rds::
     };
     let with_headers = |headers| {
         let (response_headers_to_add, response_headers_to_remove) = changes(headers);
-        rds::Route { response_headers_to_add, response_headers_to_remove, ..converted.clone() }
+        rds::Route {
+            response_headers_to_add,
+            response_headers_to_remove,
+            ..converted.clone()
+        }
     };
     match route.action.as_ref() {
         Action::Forward(forward) => action::forward(forward, matching, context, converted),
         Action::Redirect(redirect) => vec![rds::Route {
-            action: Some(rds::route::Action::Redirect(action::redirect(redirect, matching, context))),
+            action: Some(rds::route::Action::Redirect(action::redirect(
+                redirect, matching, context,
+            ))),
             ..with_headers(&redirect.headers)
         }],
-        Action::Respond { status, body, headers } => vec![respond(*status, body, with_headers(headers))],
+        Action::Respond {
+            status,
+            body,
+            headers,
+        } => vec![respond(*status, body, with_headers(headers))],
     }
 }
 
@@ -61,14 +71,27 @@ pub(crate) fn not_found() -> rds::Route {
 /// Answers all requests without a service.
 pub(crate) fn respond_to_all(status: u16) -> rds::Route {
     let all = matching::route_match(&HttpMatch::default());
-    respond(status, "", rds::Route { r#match: Some(all), ..rds::Route::default() })
+    respond(
+        status,
+        "",
+        rds::Route {
+            r#match: Some(all),
+            ..rds::Route::default()
+        },
+    )
 }
 
 /// Answers without a service.
 fn respond(status: u16, body: &str, route: rds::Route) -> rds::Route {
     let body = (!body.is_empty()).then(|| inline(body.to_owned()));
-    let response = rds::DirectResponseAction { status: status.into(), body };
-    rds::Route { action: Some(rds::route::Action::DirectResponse(response)), ..route }
+    let response = rds::DirectResponseAction {
+        status: status.into(),
+        body,
+    };
+    rds::Route {
+        action: Some(rds::route::Action::DirectResponse(response)),
+        ..route
+    }
 }
 
 /// Headers that are set or added, and the names of removed ones.

@@ -14,9 +14,14 @@ pub(crate) fn apply(mut listener: Listener, settings: HttpSettings) -> Listener 
     if settings == HttpSettings::default() {
         return listener;
     }
-    let chains = listener.filter_chains.iter_mut().chain(&mut listener.default_filter_chain);
+    let chains = listener
+        .filter_chains
+        .iter_mut()
+        .chain(&mut listener.default_filter_chain);
     for proxy in chains.filter_map(|chain| chain.filters.last_mut()) {
-        let Some(ConfigType::TypedConfig(config)) = &mut proxy.config_type else { continue };
+        let Some(ConfigType::TypedConfig(config)) = &mut proxy.config_type else {
+            continue;
+        };
         edit(config, |manager: &mut HttpConnectionManager| {
             if let Some(level) = settings.paths {
                 normalize_paths(manager, level);
@@ -33,6 +38,7 @@ fn normalize_paths(manager: &mut HttpConnectionManager, level: PathNormalization
     manager.normalize_path = Some(level >= PathNormalization::Base);
     manager.merge_slashes = level >= PathNormalization::MergeSlashes;
     if level == PathNormalization::DecodeAndMergeSlashes {
-        manager.set_path_with_escaped_slashes_action(PathWithEscapedSlashesAction::UnescapeAndForward);
+        manager
+            .set_path_with_escaped_slashes_action(PathWithEscapedSlashesAction::UnescapeAndForward);
     }
 }

@@ -16,21 +16,34 @@ const SAVED: &str = "x-isthmus-upgrade";
 const OTHER: &str = "other";
 
 pub(super) fn allowed() -> Vec<UpgradeConfig> {
-    let allow = |name: &str| UpgradeConfig { upgrade_type: name.to_owned(), ..UpgradeConfig::default() };
+    let allow = |name: &str| UpgradeConfig {
+        upgrade_type: name.to_owned(),
+        ..UpgradeConfig::default()
+    };
     ["websocket", "CONNECT", OTHER].map(allow).into()
 }
 
 pub(super) fn rename() -> [HeaderMutation; 2] {
-    let is_other = "has(request.headers.upgrade) && !request.headers.upgrade.matches('(?i)^websocket$')";
+    let is_other =
+        "has(request.headers.upgrade) && !request.headers.upgrade.matches('(?i)^websocket$')";
     [
         set(SAVED, "%REQ(upgrade)%", OverwriteIfExistsOrAdd),
-        set("upgrade", &format!("%CEL({is_other} ? '{OTHER}' : '')%"), OverwriteIfExists),
+        set(
+            "upgrade",
+            &format!("%CEL({is_other} ? '{OTHER}' : '')%"),
+            OverwriteIfExists,
+        ),
     ]
 }
 
 pub(super) fn restore() -> HttpFilter {
-    let request_mutations =
-        vec![set("upgrade", &format!("%REQ({SAVED})%"), OverwriteIfExists), remove(SAVED)];
-    let mutations = Some(filter::Mutations { request_mutations, ..filter::Mutations::default() });
+    let request_mutations = vec![
+        set("upgrade", &format!("%REQ({SAVED})%"), OverwriteIfExists),
+        remove(SAVED),
+    ];
+    let mutations = Some(filter::Mutations {
+        request_mutations,
+        ..filter::Mutations::default()
+    });
     http_filter("upgrade", &filter::HeaderMutation { mutations })
 }

@@ -21,7 +21,10 @@ pub(crate) fn routes(
     name: fn(&BackendId) -> String,
     client: Client<'_>,
 ) -> Vec<rds::Route> {
-    let (applies, hash) = (routes.rules.applicable(client), routes.hash_key(id, client, None));
+    let (applies, hash) = (
+        routes.rules.applicable(client),
+        routes.hash_key(id, client, None),
+    );
     let context = RouteContext {
         cluster: Some(cluster),
         port: id.port.port.get(),
@@ -31,11 +34,25 @@ pub(crate) fn routes(
     };
     let convert = |rule: &PortRoute| {
         let hash = routes.hash_key(id, client, Some(rule));
-        rules::routes(rule, &RouteContext { hash: hash.as_ref(), ..context })
+        rules::routes(
+            rule,
+            &RouteContext {
+                hash: hash.as_ref(),
+                ..context
+            },
+        )
     };
-    let of_aliases = routes.aliases.iter().flat_map(|alias| alias.for_client(client));
+    let of_aliases = routes
+        .aliases
+        .iter()
+        .flat_map(|alias| alias.for_client(client));
     let mut converted: Vec<_> = of_aliases.flat_map(|rule| convert(&rule)).collect();
-    let mut own = routes.rules.0.iter().filter(|rule| applies(rule)).peekable();
+    let mut own = routes
+        .rules
+        .0
+        .iter()
+        .filter(|rule| applies(rule))
+        .peekable();
     if own.peek().is_some() {
         converted.extend(own.flat_map(convert).chain([rules::not_found()]));
     } else {
@@ -66,10 +83,19 @@ impl VirtualHost {
         let host = rds::VirtualHost {
             name: host_name(&self.cluster),
             domains: self.domains.clone(),
-            routes: routes(&self.id, &self.routes, &self.cluster, upstream::name, client),
+            routes: routes(
+                &self.id,
+                &self.routes,
+                &self.cluster,
+                upstream::name,
+                client,
+            ),
             metadata: Some(telemetry::service_metadata(&self.id.host())),
             ..rds::VirtualHost::default()
         };
-        (host.name.clone(), Resource::new(&route::with_defaults(host, self.semantics)))
+        (
+            host.name.clone(),
+            Resource::new(&route::with_defaults(host, self.semantics)),
+        )
     }
 }

@@ -14,10 +14,20 @@ use crate::node::NodeMeta;
 use crate::outbound::capture;
 use crate::resource::{Resource, ResourceSet, ResourceType, Snapshot};
 
-static LATE_LISTENER: LazyLock<ResourceSet> =
-    LazyLock::new(|| [(late_detection::NAME.to_owned(), Resource::new(&late_detection::listener()))].into());
-static LATE_CLUSTER: LazyLock<ResourceSet> =
-    LazyLock::new(|| [(late_detection::NAME.to_owned(), Resource::new(&late_detection::cluster()))].into());
+static LATE_LISTENER: LazyLock<ResourceSet> = LazyLock::new(|| {
+    [(
+        late_detection::NAME.to_owned(),
+        Resource::new(&late_detection::listener()),
+    )]
+    .into()
+});
+static LATE_CLUSTER: LazyLock<ResourceSet> = LazyLock::new(|| {
+    [(
+        late_detection::NAME.to_owned(),
+        Resource::new(&late_detection::cluster()),
+    )]
+    .into()
+});
 
 /// The listeners that pods have needed so far.
 #[derive(Debug, Default)]
@@ -44,7 +54,11 @@ impl InboundBuilder {
         if let Some((_, sidecar)) = proxy.view().sidecar() {
             for (port, listener) in &sidecar.ingress {
                 protocols.insert(*port, listener.app);
-                forwards.extend(listener.endpoint.map(|to| (*port, with_pod_address(to, node))));
+                forwards.extend(
+                    listener
+                        .endpoint
+                        .map(|to| (*port, with_pod_address(to, node))),
+                );
             }
             if let Some(limits) = &sidecar.inbound_limits {
                 let cluster = capture::application(limits);
@@ -53,7 +67,9 @@ impl InboundBuilder {
                     .offer([(cluster.name.clone(), Resource::new(&cluster))].into());
             }
         }
-        let late = pod.map(|pod| late_detection::ports(pod, &protocols)).unwrap_or_default();
+        let late = pod
+            .map(|pod| late_detection::ports(pod, &protocols))
+            .unwrap_or_default();
         *has_late_chains |= !late.is_empty();
         if *has_late_chains {
             snapshot.add(ResourceType::Listener, LATE_LISTENER.clone());
@@ -65,13 +81,30 @@ impl InboundBuilder {
             _ => BTreeSet::new(),
         };
         if !grpc_web.is_empty() {
-            let limits = proxy.view().sidecar().and_then(|(_, sidecar)| sidecar.inbound_limits.clone());
+            let limits = proxy
+                .view()
+                .sidecar()
+                .and_then(|(_, sidecar)| sidecar.inbound_limits.clone());
             let cluster = grpc_web::cluster(&limits.unwrap_or_default());
-            snapshot.add(ResourceType::Cluster, [(cluster.name.clone(), Resource::new(&cluster))].into());
+            snapshot.add(
+                ResourceType::Cluster,
+                [(cluster.name.clone(), Resource::new(&cluster))].into(),
+            );
         }
-        let key = (mtls_required, protocols, has_late_chains.then_some(late), grpc_web, forwards, ipv6);
+        let key = (
+            mtls_required,
+            protocols,
+            has_late_chains.then_some(late),
+            grpc_web,
+            forwards,
+            ipv6,
+        );
         let listener = self.0.get(settings, key, |input| {
-            [(LISTENER.to_owned(), Resource::new(&listener(input, settings)))].into()
+            [(
+                LISTENER.to_owned(),
+                Resource::new(&listener(input, settings)),
+            )]
+            .into()
         });
         snapshot.add(ResourceType::Listener, ResourceSet::clone(&listener));
     }
@@ -79,8 +112,11 @@ impl InboundBuilder {
 
 /// The unspecified address stands for that of the pod.
 fn with_pod_address(to: SocketAddr, node: &NodeMeta) -> SocketAddr {
-    let mut addresses =
-        node.pod_ips.iter().flat_map(|all| all.split(',')).filter_map(|text| text.parse::<IpAddr>().ok());
+    let mut addresses = node
+        .pod_ips
+        .iter()
+        .flat_map(|all| all.split(','))
+        .filter_map(|text| text.parse::<IpAddr>().ok());
     match addresses.find(|own| own.is_ipv4() == to.is_ipv4()) {
         Some(own) if to.ip().is_unspecified() => SocketAddr::new(own, to.port()),
         _ => to,

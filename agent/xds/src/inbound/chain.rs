@@ -18,7 +18,12 @@ pub(super) enum Chain {
 }
 
 impl Chain {
-    pub(super) const USUAL: [Self; 4] = [Self::MtlsHttp, Self::MtlsTcp, Self::PlainHttp, Self::PlainTcp];
+    pub(super) const USUAL: [Self; 4] = [
+        Self::MtlsHttp,
+        Self::MtlsTcp,
+        Self::PlainHttp,
+        Self::PlainTcp,
+    ];
     pub(super) const LATE: [Self; 2] = [Self::MtlsLate, Self::PlainLate];
     pub(super) const GRPC_WEB: [Self; 2] = [Self::MtlsGrpcWeb, Self::PlainGrpcWeb];
 
@@ -36,6 +41,9 @@ impl Chain {
     }
 
     pub(super) fn is_mtls(self) -> bool {
-        matches!(self, Self::MtlsHttp | Self::MtlsTcp | Self::MtlsLate | Self::MtlsGrpcWeb)
+        matches!(
+            self,
+            Self::MtlsHttp | Self::MtlsTcp | Self::MtlsLate | Self::MtlsGrpcWeb
+        )
     }
 }

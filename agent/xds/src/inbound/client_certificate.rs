@@ -16,16 +16,32 @@ const WELL_FORMED: &str = r#"^([^"\\]|"([^"\\]|\\.)*")*$"#;
 /// Keeps the elements that a workload with mTLS has sent. An east-west gateway forwards what clients without an identity have written, so
 /// their elements are removed.
 pub(super) fn append(manager: &mut HttpConnectionManager) {
-    let is_gateway = format!("connection.uri_san_peer_certificate.endsWith('{}')", SpiffeId::GATEWAY_PATH);
+    let is_gateway = format!(
+        "connection.uri_san_peer_certificate.endsWith('{}')",
+        SpiffeId::GATEWAY_PATH
+    );
     let sent = format!("request.headers['{HEADER}']");
-    let is_kept =
-        format!("'{HEADER}' in request.headers && !{is_gateway} && {sent}.matches(r'{WELL_FORMED}')");
+    let is_kept = format!(
+        "'{HEADER}' in request.headers && !{is_gateway} && {sent}.matches(r'{WELL_FORMED}')"
+    );
     let value = format!("%CEL({is_kept} ? {sent} : '')%");
     let mutations = &mut manager.early_header_mutation_extensions;
-    mutations.insert(0, early(vec![remove(SAVED), set(SAVED, &value, OverwriteIfExistsOrAdd)]));
-    mutations
-        .push(early(vec![set(HEADER, &format!("%REQ({SAVED})%"), OverwriteIfExistsOrAdd), remove(SAVED)]));
+    mutations.insert(
+        0,
+        early(vec![
+            remove(SAVED),
+            set(SAVED, &value, OverwriteIfExistsOrAdd),
+        ]),
+    );
+    mutations.push(early(vec![
+        set(HEADER, &format!("%REQ({SAVED})%"), OverwriteIfExistsOrAdd),
+        remove(SAVED),
+    ]));
     manager.set_forward_client_cert_details(ForwardClientCertDetails::AppendForward);
-    manager.set_current_client_cert_details =
-        Some(SetCurrentClientCertDetails { subject: Some(true), cert: false, dns: true, uri: true });
+    manager.set_current_client_cert_details = Some(SetCurrentClientCertDetails {
+        subject: Some(true),
+        cert: false,
+        dns: true,
+        uri: true,
+    });
 }

@@ -24,8 +24,16 @@ pub(crate) fn filter() -> hcm::HttpFilter {
 
 /// The ports of a pod for which no Service declares another protocol.
 pub(super) fn ports(pod: &Workload, protocols: &BTreeMap<u16, AppProtocol>) -> BTreeSet<u16> {
-    let is_declared = |port: &u16| protocols.get(port).is_some_and(|app| *app != AppProtocol::Undeclared);
-    pod.grpc_web_ports.iter().copied().filter(is_declared).collect()
+    let is_declared = |port: &u16| {
+        protocols
+            .get(port)
+            .is_some_and(|app| *app != AppProtocol::Undeclared)
+    };
+    pod.grpc_web_ports
+        .iter()
+        .copied()
+        .filter(is_declared)
+        .collect()
 }
 
 pub(super) fn cluster(limits: &ConnectionLimits) -> Cluster {
@@ -37,7 +45,10 @@ pub(super) fn cluster(limits: &ConnectionLimits) -> Cluster {
 }
 
 /// Translates the requests that `checks` allow.
-pub(super) fn manager(is_mtls: bool, mut checks: Vec<hcm::HttpFilter>) -> hcm::HttpConnectionManager {
+pub(super) fn manager(
+    is_mtls: bool,
+    mut checks: Vec<hcm::HttpFilter>,
+) -> hcm::HttpConnectionManager {
     checks.push(filter());
     let mut manager = http_manager(CLUSTER, is_mtls, checks);
     // A running Envoy can get the listener before the cluster.

@@ -42,7 +42,11 @@ pub(super) fn cluster() -> Cluster {
 }
 
 pub(super) fn listener() -> lds::Listener {
-    let manager = http_manager(APPLICATION, false, security::token_and_limit_filters().collect());
+    let manager = http_manager(
+        APPLICATION,
+        false,
+        security::token_and_limit_filters().collect(),
+    );
     let [http, tcp] = ["http", "tcp"];
     lds::Listener {
         name: NAME.to_owned(),
@@ -53,9 +57,19 @@ pub(super) fn listener() -> lds::Listener {
         ],
         listener_filters_timeout: Some(duration(TIMEOUT)),
         continue_on_listener_filters_timeout: true,
-        filter_chain_matcher: Some(by_protocol(&HTTP_DETECTED, matcher::chain(http), matcher::chain(tcp))),
+        filter_chain_matcher: Some(by_protocol(
+            &HTTP_DETECTED,
+            matcher::chain(http),
+            matcher::chain(tcp),
+        )),
         filter_chains: vec![
-            chain(http, vec![filter("envoy.filters.network.http_connection_manager", &manager)]),
+            chain(
+                http,
+                vec![filter(
+                    "envoy.filters.network.http_connection_manager",
+                    &manager,
+                )],
+            ),
             chain(tcp, vec![tcp_proxy(APPLICATION, false)]),
         ],
         ..lds::Listener::default()

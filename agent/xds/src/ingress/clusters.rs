@@ -50,5 +50,10 @@ pub(super) fn name((to, protocol): &(Destination, RouteProtocol), id: &BackendId
         RouteProtocol::Tls => "tls",
         RouteProtocol::Udp => "udp",
     };
-    format!("{protocol}|{}|{}|{}", id.port.port, id.subset.as_deref().unwrap_or_default(), to.service)
+    format!(
+        "{protocol}|{}|{}|{}",
+        id.port.port,
+        id.subset.as_deref().unwrap_or_default(),
+        to.service
+    )
 }

@@ -31,7 +31,8 @@ const MAX_HEADERS: u32 = 1_000;
 /// How long a client may take for the headers of a request.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Headers that only proxies set. CGI and WSGI servers read `_` as `-`, so this includes such spellings of `x-forwarded-*`.
-const INTERNAL_HEADERS: &str = "(x[-_]envoy|x[-_]isthmus|isthmus|x_forwarded)[-_].*|x-forwarded(-.*)?_.*";
+const INTERNAL_HEADERS: &str =
+    "(x[-_]envoy|x[-_]isthmus|isthmus|x_forwarded)[-_].*|x-forwarded(-.*)?_.*";
 
 /// What a gateway knows about its clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,14 +44,21 @@ pub(super) enum Peers {
 }
 
 /// Handles the requests to `port` with the routes `name`.
-pub(super) fn filters(name: &str, clients: Peers, ingress: &Ingress, port: NonZeroU16) -> Vec<Filter> {
+pub(super) fn filters(
+    name: &str,
+    clients: Peers,
+    ingress: &Ingress,
+    port: NonZeroU16,
+) -> Vec<Filter> {
     let certificates = match clients {
         Peers::Certificates(mode) => Some(mode),
         Peers::Mesh if ingress.semantics.is_istio() => Some(ClientCertificateMode::Required),
         // The backends of an egress gateway are outside of the mesh, and need not learn its identities.
         Peers::Mesh | Peers::Anonymous => None,
     };
-    let first = (clients == Peers::Mesh).then(peers::http_filter).into_iter();
+    let first = (clients == Peers::Mesh)
+        .then(peers::http_filter)
+        .into_iter();
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(http::rds(name)),
         common_http_protocol_options: Some(HttpProtocolOptions {
@@ -92,12 +100,20 @@ pub(super) fn filters(name: &str, clients: Peers, ingress: &Ingress, port: NonZe
     };
     vec![
         filter_state::client_address(),
-        filter("envoy.filters.network.http_connection_manager", &security::with_logs(manager)),
+        filter(
+            "envoy.filters.network.http_connection_manager",
+            &security::with_logs(manager),
+        ),
     ]
 }
 
 /// What services learn in `x-forwarded-client-cert`. The names in a certificate say nothing unless it was verified.
 fn certificate_details(mode: ClientCertificateMode) -> SetCurrentClientCertDetails {
     let is_verified = mode != ClientCertificateMode::Unverified;
-    SetCurrentClientCertDetails { subject: Some(is_verified), cert: true, dns: is_verified, uri: is_verified }
+    SetCurrentClientCertDetails {
+        subject: Some(is_verified),
+        cert: true,
+        dns: is_verified,
+        uri: is_verified,
+    }
 }

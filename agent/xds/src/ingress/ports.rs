@@ -39,7 +39,10 @@ pub(crate) const BACKENDS_SUFFIX: &str = "/backends";
 
 /// The name of the listener for the port that clients connect to.
 pub(crate) fn listener_name(ingress: &Ingress, number: NonZeroU16) -> String {
-    format!("ingress_{}", ingress.target_ports.get(&number).unwrap_or(&number))
+    format!(
+        "ingress_{}",
+        ingress.target_ports.get(&number).unwrap_or(&number)
+    )
 }
 
 /// All ports of a Gateway.
@@ -54,7 +57,13 @@ pub(super) struct Ports<'a> {
 impl<'a> Ports<'a> {
     pub(super) fn new(ingress: &'a Ingress, clusters: &'a Clusters) -> Self {
         let (listeners, routes, extensions) = Default::default();
-        let mut ports = Self { ingress, clusters, listeners, routes, extensions };
+        let mut ports = Self {
+            ingress,
+            clusters,
+            listeners,
+            routes,
+            extensions,
+        };
         for (number, port) in &ingress.tcp {
             let target = *ingress.target_ports.get(number).unwrap_or(number);
             let listener = ports.tcp_listener(listener_name(ingress, *number), *number, port);
@@ -69,26 +78,56 @@ impl<'a> Ports<'a> {
             address: Some(any_address(port.get(), ipv6)),
             ..listener.clone()
         });
-        tcp.chain(self.ingress.udp.keys().map(|port| udp::listener(*port, ipv6))).collect()
+        tcp.chain(
+            self.ingress
+                .udp
+                .keys()
+                .map(|port| udp::listener(*port, ipv6)),
+        )
+        .collect()
     }
 
     /// Clients connect to the port `number`.
     fn tcp_listener(&mut self, name: String, number: NonZeroU16, port: &TcpPort) -> lds::Listener {
-        let chain = |filters| lds::FilterChain { name: name.clone(), filters, ..lds::FilterChain::default() };
+        let chain = |filters| lds::FilterChain {
+            name: name.clone(),
+            filters,
+            ..lds::FilterChain::default()
+        };
         let (mut listener_filters, filter_chains) = match port {
             TcpPort::Http(hosts) => {
                 self.add_routes(&name, number, hosts, None);
-                (Vec::new(), vec![chain(http::filters(&name, Peers::Anonymous, self.ingress, number))])
+                (
+                    Vec::new(),
+                    vec![chain(http::filters(
+                        &name,
+                        Peers::Anonymous,
+                        self.ingress,
+                        number,
+                    ))],
+                )
             }
-            TcpPort::Tcp(targets) => {
-                (Vec::new(), vec![chain(self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Accept))])
-            }
+            TcpPort::Tcp(targets) => (
+                Vec::new(),
+                vec![chain(self.tcp(
+                    &name,
+                    targets,
+                    RouteProtocol::Tcp,
+                    Stage::Accept,
+                ))],
+            ),
             // Envoy would reject a listener without filter chains, and keep the routes that were deleted.
             TcpPort::Tls(hosts) if hosts.is_empty() => (Vec::new(), vec![chain(vec![refuse()])]),
             TcpPort::Tls(hosts) => {
-                let sets = self.ingress.shared_routes.get(&number).into_iter().flatten();
-                let shared: BTreeMap<&Hostname, &[Hostname]> =
-                    sets.flat_map(|set| set.iter().map(move |host| (host, set.as_slice()))).collect();
+                let sets = self
+                    .ingress
+                    .shared_routes
+                    .get(&number)
+                    .into_iter()
+                    .flatten();
+                let shared: BTreeMap<&Hostname, &[Hostname]> = sets
+                    .flat_map(|set| set.iter().map(move |host| (host, set.as_slice())))
+                    .collect();
                 let chains = hosts.iter().map(|(host, then)| {
                     let set = shared.get(host).copied();
                     let own = set.unwrap_or_else(|| std::slice::from_ref(host));
@@ -96,14 +135,24 @@ impl<'a> Ports<'a> {
                         &name,
                         number,
                         (host, then),
-                        TlsConnection { own, is_shared: set.is_some(), hosts },
+                        TlsConnection {
+                            own,
+                            is_shared: set.is_some(),
+                            hosts,
+                        },
                     )
                 });
-                (vec![listener_filter("tls_inspector", &TlsInspector {})], chains.collect())
+                (
+                    vec![listener_filter("tls_inspector", &TlsInspector {})],
+                    chains.collect(),
+                )
             }
         };
         if self.ingress.topology.proxy_protocol {
-            listener_filters.insert(0, listener_filter("proxy_protocol", &ProxyProtocol::default()));
+            listener_filters.insert(
+                0,
+                listener_filter("proxy_protocol", &ProxyProtocol::default()),
+            );
         }
         lds::Listener {
             name,
@@ -124,13 +173,21 @@ impl<'a> Ports<'a> {
         (host, then): (&Hostname, &TlsHost),
         connection: TlsConnection<'_>,
     ) -> lds::FilterChain {
-        let prefix = if matches!(then, TlsHost::Mesh(_)) { MESH_CHAIN } else { "" };
+        let prefix = if matches!(then, TlsHost::Mesh(_)) {
+            MESH_CHAIN
+        } else {
+            ""
+        };
         let name = format!("{prefix}{listener}/{host}");
-        let routes = format!("{prefix}{listener}/{}", connection.own.first().unwrap_or(host));
+        let routes = format!(
+            "{prefix}{listener}/{}",
+            connection.own.first().unwrap_or(host)
+        );
         let (filters, transport_socket) = match then {
-            TlsHost::Passthrough(targets) => {
-                (self.tcp(&name, targets, RouteProtocol::Tls, Stage::Accept), None)
-            }
+            TlsHost::Passthrough(targets) => (
+                self.tcp(&name, targets, RouteProtocol::Tls, Stage::Accept),
+                None,
+            ),
             TlsHost::Mesh(then) => {
                 let filters = match then {
                     Decrypted::Http(_) => self.https(&routes, number, connection, Peers::Mesh),
@@ -140,26 +197,45 @@ impl<'a> Ports<'a> {
                     ]
                     .concat(),
                 };
-                ([peers::network_filters().into(), filters].concat(), Some(mesh_tls::sidecar()))
+                (
+                    [peers::network_filters().into(), filters].concat(),
+                    Some(mesh_tls::sidecar()),
+                )
             }
-            TlsHost::Terminate { certificates, clients, options, then, .. } => {
+            TlsHost::Terminate {
+                certificates,
+                clients,
+                options,
+                then,
+                ..
+            } => {
                 let exists = |name: &&String| self.ingress.certificates.contains_key(*name);
                 let certificates: Vec<&String> = certificates.iter().filter(exists).collect();
                 let clients = clients.as_ref();
-                let peers = clients.map_or(Peers::Anonymous, |clients| Peers::Certificates(clients.mode));
+                let peers = clients.map_or(Peers::Anonymous, |clients| {
+                    Peers::Certificates(clients.mode)
+                });
                 let (filters, alpn) = match then {
                     // Envoy would wait for a missing certificate, and not open the port.
                     _ if certificates.is_empty() => (vec![refuse()], [].as_slice()),
-                    Decrypted::Http(_) => (self.https(&routes, number, connection, peers), HTTPS.as_slice()),
-                    Decrypted::Tcp(targets) => {
-                        (self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Handshake), [].as_slice())
-                    }
+                    Decrypted::Http(_) => (
+                        self.https(&routes, number, connection, peers),
+                        HTTPS.as_slice(),
+                    ),
+                    Decrypted::Tcp(targets) => (
+                        self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Handshake),
+                        [].as_slice(),
+                    ),
                 };
                 let socket = tls::from_clients(&certificates, clients, options, alpn);
                 (filters, (!certificates.is_empty()).then_some(socket))
             }
         };
-        let server_names = if *host == Hostname::any() { Vec::new() } else { vec![host.to_string()] };
+        let server_names = if *host == Hostname::any() {
+            Vec::new()
+        } else {
+            vec![host.to_string()]
+        };
         lds::FilterChain {
             filter_chain_match: Some(lds::FilterChainMatch {
                 server_names,
@@ -200,7 +276,13 @@ impl<'a> Ports<'a> {
         hosts: &HttpHosts,
         tls: Option<TlsConnection<'_>>,
     ) {
-        let routes = routes::configuration(name, number.get(), hosts, tls, (self.ingress, self.clusters));
+        let routes = routes::configuration(
+            name,
+            number.get(),
+            hosts,
+            tls,
+            (self.ingress, self.clusters),
+        );
         self.routes.insert(name.to_owned(), Resource::new(&routes));
     }
 
@@ -216,18 +298,35 @@ impl<'a> Ports<'a> {
             let cluster = to.as_ref().and_then(|to| self.clusters.get(to, protocol));
             (cluster.map_or(REFUSED, |cluster| &cluster.name), *weight)
         };
-        let selection = filter_state::weighted_cluster(&targets.iter().map(backend).collect::<Vec<_>>());
+        let selection =
+            filter_state::weighted_cluster(&targets.iter().map(backend).collect::<Vec<_>>());
         let backends = format!("{name}{BACKENDS_SUFFIX}");
-        self.extensions.insert(backends.clone(), Resource::new(&extension(&backends, &selection)));
+        self.extensions.insert(
+            backends.clone(),
+            Resource::new(&extension(&backends, &selection)),
+        );
         let proxy = TcpProxy {
             stat_prefix: name.to_owned(),
             on_demand: Some(await_tcp_cluster()),
             ..forward_to(REFUSED, true)
         };
         // As in Istio, a route has the timeouts of its first destination.
-        let destination = targets.iter().find_map(|(to, _)| self.clusters.get(to.as_ref()?, protocol));
-        let proxy = with_timeouts(proxy, destination.map(|cluster| cluster.timeouts).unwrap_or_default());
-        let first = [filter_state::client_address(), discovered::<SetFilterState>(&backends)];
-        first.into_iter().chain(security::authorized_tcp_proxy(stage, proxy)).collect()
+        let destination = targets
+            .iter()
+            .find_map(|(to, _)| self.clusters.get(to.as_ref()?, protocol));
+        let proxy = with_timeouts(
+            proxy,
+            destination
+                .map(|cluster| cluster.timeouts)
+                .unwrap_or_default(),
+        );
+        let first = [
+            filter_state::client_address(),
+            discovered::<SetFilterState>(&backends),
+        ];
+        first
+            .into_iter()
+            .chain(security::authorized_tcp_proxy(stage, proxy))
+            .collect()
     }
 }

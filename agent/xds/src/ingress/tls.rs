@@ -3,7 +3,8 @@
 use agent_envoy_api::envoy::config::core::v3::{DataSource, TransportSocket};
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3 as tls;
 use agent_policy::{
-    BackendTls, ClientCertificateMode, ClientCertificates, Ingress, SubjectName, TlsOptions, TlsVersion,
+    BackendTls, ClientCertificateMode, ClientCertificates, Ingress, SubjectName, TlsOptions,
+    TlsVersion,
 };
 use federation_model::AppProtocol;
 use tls::certificate_validation_context::TrustChainVerification;
@@ -33,8 +34,10 @@ pub(super) fn certificates(ingress: &Ingress) -> ResourceSet {
             ..tls::TlsCertificate::default()
         };
         let name = secret_name(name);
-        let secret =
-            tls::Secret { name: name.clone(), r#type: Some(tls::secret::Type::TlsCertificate(certificate)) };
+        let secret = tls::Secret {
+            name: name.clone(),
+            r#type: Some(tls::secret::Type::TlsCertificate(certificate)),
+        };
         (name, Resource::new(&secret))
     };
     ingress.certificates.iter().map(secret).collect()
@@ -65,7 +68,8 @@ pub(super) fn from_clients(
     });
     let context = tls::DownstreamTlsContext {
         common_tls_context: Some(common(certificates, validation, options, alpn)),
-        require_client_certificate: clients.map(|clients| clients.mode == ClientCertificateMode::Required),
+        require_client_certificate: clients
+            .map(|clients| clients.mode == ClientCertificateMode::Required),
         // A resumed session does not check the client's certificate again.
         session_ticket_keys_type: clients
             .map(|_| SessionTicketKeysType::DisableStatelessSessionResumption(true)),
@@ -77,16 +81,28 @@ pub(super) fn from_clients(
 
 /// Connects to a service with TLS.
 pub(crate) fn to_backend(backend: &BackendTls, app: AppProtocol) -> TransportSocket {
-    let BackendTls { hostname, authorities, names, certificate } = backend;
+    let BackendTls {
+        hostname,
+        authorities,
+        names,
+        certificate,
+    } = backend;
     let of_host = [SubjectName::Dns(hostname.to_string())];
-    let names = if names.is_empty() { &of_host } else { names.as_slice() };
+    let names = if names.is_empty() {
+        &of_host
+    } else {
+        names.as_slice()
+    };
     let validation = tls::CertificateValidationContext {
         trusted_ca: Some(authorities.clone().map_or_else(system_authorities, inline)),
         match_typed_subject_alt_names: names.iter().map(expected).collect(),
         ..tls::CertificateValidationContext::default()
     };
     let certificates: Vec<&String> = certificate.iter().collect();
-    originate(hostname.to_string(), client_context(&certificates, Some(validation), app))
+    originate(
+        hostname.to_string(),
+        client_context(&certificates, Some(validation), app),
+    )
 }
 
 /// Without `validation`, Envoy accepts every server certificate.
@@ -141,11 +157,17 @@ fn common(
         TlsVersion::V1_2 => TlsProtocol::TlSv12,
         TlsVersion::V1_3 => TlsProtocol::TlSv13,
     };
-    let secret = |name: &&String| tls::SdsSecretConfig { name: secret_name(name), sds_config: Some(ads()) };
+    let secret = |name: &&String| tls::SdsSecretConfig {
+        name: secret_name(name),
+        sds_config: Some(ads()),
+    };
     tls::CommonTlsContext {
         tls_params: Some(tls::TlsParameters {
             tls_minimum_protocol_version: protocol(options.min_version).into(),
-            tls_maximum_protocol_version: options.max_version.map_or(TlsProtocol::TlSv13, protocol).into(),
+            tls_maximum_protocol_version: options
+                .max_version
+                .map_or(TlsProtocol::TlSv13, protocol)
+                .into(),
             cipher_suites: options.cipher_suites.clone(),
         }),
         tls_certificate_sds_secret_configs: certificates.iter().map(secret).collect(),

@@ -26,8 +26,15 @@ pub(super) fn listener(port: NonZeroU16, ipv6: bool) -> Listener {
     if let Some(Address::SocketAddress(socket)) = &mut address.address {
         socket.protocol = Protocol::Udp.into();
     }
-    let route = matcher::extension("route", &Route { cluster: name(port) });
-    let to_cluster = matcher::OnMatch { on_match: Some(on_match::OnMatch::Action(route)) };
+    let route = matcher::extension(
+        "route",
+        &Route {
+            cluster: name(port),
+        },
+    );
+    let to_cluster = matcher::OnMatch {
+        on_match: Some(on_match::OnMatch::Action(route)),
+    };
     let proxy = UdpProxyConfig {
         stat_prefix: name(port),
         route_specifier: Some(RouteSpecifier::Matcher(Matcher {

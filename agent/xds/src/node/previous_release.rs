@@ -22,13 +22,29 @@ fn parse_node(json: &serde_json::Value) -> NodeInfo {
 #[test]
 fn agent_parses_nodes_of_pods() {
     // `agent-inject` writes this fixture. Kubernetes replaces the variables.
-    let recorded = include_str!("../../../../federation/api/fixtures/ba4e20ca/envoy-pod-nodes.json");
-    let recorded = recorded.replace("$(POD_NAME)", "web-0").replace("$(POD_IPS)", "10.0.0.1,fd00::1");
+    let recorded =
+        include_str!("../../../../federation/api/fixtures/ba4e20ca/envoy-pod-nodes.json");
+    let recorded = recorded
+        .replace("$(POD_NAME)", "web-0")
+        .replace("$(POD_IPS)", "10.0.0.1,fd00::1");
     let nodes: serde_json::Value = serde_json::from_str(&recorded).unwrap();
     for (group, has_telemetry) in [("without telemetry", false), ("with telemetry", true)] {
-        for (role, gateway) in [("sidecar", false), ("ingress gateway", true), ("waypoint", true)] {
-            let meta = NodeMeta { pod_ips: Some("10.0.0.1,fd00::1".into()), gateway, ..NodeMeta::default() };
-            let expected = NodeInfo { id: "web-0".into(), version: None, meta, has_telemetry };
+        for (role, gateway) in [
+            ("sidecar", false),
+            ("ingress gateway", true),
+            ("waypoint", true),
+        ] {
+            let meta = NodeMeta {
+                pod_ips: Some("10.0.0.1,fd00::1".into()),
+                gateway,
+                ..NodeMeta::default()
+            };
+            let expected = NodeInfo {
+                id: "web-0".into(),
+                version: None,
+                meta,
+                has_telemetry,
+            };
             assert_eq!(parse_node(&nodes[group][role]), expected, "{role} {group}");
         }
     }
@@ -61,5 +77,13 @@ fn standalone_envoy_keeps_its_node_metadata() {
     });
     let node = &serde_json::from_str::<serde_json::Value>(&rendered).unwrap()["node"];
     fixtures::assert_unchanged("envoy-standalone-node.json", format!("{node:#}\n"));
-    assert_eq!(parse_node(node), NodeInfo { id: "echo-0".into(), version: None, meta, has_telemetry: false });
+    assert_eq!(
+        parse_node(node),
+        NodeInfo {
+            id: "echo-0".into(),
+            version: None,
+            meta,
+            has_telemetry: false
+        }
+    );
 }

@@ -22,13 +22,18 @@ pub(crate) struct Generations(BTreeMap<String, u32>);
 
 impl Generations {
     pub(super) fn get(&self, chain: &str) -> u32 {
-        let [own, all] = [chain, ALL_CHAINS].map(|name| self.0.get(name).copied().unwrap_or_default());
+        let [own, all] =
+            [chain, ALL_CHAINS].map(|name| self.0.get(name).copied().unwrap_or_default());
         own.wrapping_add(all)
     }
 
     /// Closes the connections of a chain.
     pub(super) fn advance(&mut self, chain: &str) {
-        let chain = if self.0.len() < MAX_CHAINS { chain } else { ALL_CHAINS };
+        let chain = if self.0.len() < MAX_CHAINS {
+            chain
+        } else {
+            ALL_CHAINS
+        };
         let generation = self.0.entry(chain.to_owned()).or_default();
         *generation = generation.wrapping_add(1);
     }
@@ -37,7 +42,10 @@ impl Generations {
     pub(crate) fn apply(&self, listeners: &mut Resources) {
         if !self.0.is_empty() {
             let marked = listeners.iter().map(|(name, listener)| {
-                (name.clone(), self.mark(listener).unwrap_or_else(|| listener.clone()))
+                (
+                    name.clone(),
+                    self.mark(listener).unwrap_or_else(|| listener.clone()),
+                )
             });
             *listeners = Resources::shared(marked.collect());
         }
@@ -46,25 +54,33 @@ impl Generations {
     fn mark(&self, listener: &Resource) -> Option<Resource> {
         let version = &listener.version;
         let listener = Listener::decode(listener.body.value.as_slice()).ok();
-        let mut listener =
-            listener.filter(|listener| listener.traffic_direction() == TrafficDirection::Inbound)?;
+        let mut listener = listener
+            .filter(|listener| listener.traffic_direction() == TrafficDirection::Inbound)?;
         let mut suffix = String::new();
         for chain in &mut listener.filter_chains {
             if let generation @ 1.. = self.get(&chain.name) {
-                chain.filters.insert(0, filter_state::on_accept(KEY, &generation.to_string()));
+                chain
+                    .filters
+                    .insert(0, filter_state::on_accept(KEY, &generation.to_string()));
                 suffix += &format!(" {}={generation}", chain.name);
             }
         }
         let Resource { body, .. } = Resource::new(&listener);
-        Some(Resource { version: format!("{version}{suffix}").into(), body })
+        Some(Resource {
+            version: format!("{version}{suffix}").into(),
+            body,
+        })
     }
 
     /// Continues with the generations of listeners that Envoy already has. Returns whether there are any.
     pub(crate) fn restore(&mut self, versions: &[&str]) -> bool {
-        let entries = versions.iter().flat_map(|version| version.split(' ')).filter_map(|entry| {
-            let (chain, generation) = entry.split_once('=')?;
-            Some((chain.to_owned(), generation.parse().ok()?))
-        });
+        let entries = versions
+            .iter()
+            .flat_map(|version| version.split(' '))
+            .filter_map(|entry| {
+                let (chain, generation) = entry.split_once('=')?;
+                Some((chain.to_owned(), generation.parse().ok()?))
+            });
         let held = Self(entries.take(MAX_CHAINS).collect());
         !held.0.is_empty() && std::mem::replace(self, held) != *self
     }

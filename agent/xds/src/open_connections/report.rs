@@ -19,9 +19,11 @@ pub(crate) const MAX_SERIES: u32 = 4_096;
 
 /// The value of the tag. The client chooses the SNI, so it comes last.
 pub(crate) fn format(is_http: bool) -> String {
-    let chain = format!("%FILTER_CHAIN_NAME%|%FILTER_STATE({}:PLAIN)%", generations::KEY);
-    let client =
-        "%DOWNSTREAM_PEER_URI_SAN%|%DOWNSTREAM_PEER_SERIAL%|%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%";
+    let chain = format!(
+        "%FILTER_CHAIN_NAME%|%FILTER_STATE({}:PLAIN)%",
+        generations::KEY
+    );
+    let client = "%DOWNSTREAM_PEER_URI_SAN%|%DOWNSTREAM_PEER_SERIAL%|%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%";
     format!("{chain}|{is_http}|{client}|%DOWNSTREAM_LOCAL_ADDRESS%|%REQUESTED_SERVER_NAME%")
 }
 
@@ -41,7 +43,10 @@ impl Report {
             let tag = family.name.as_deref()?.strip_prefix(start.as_bytes())?;
             Some((tag, family.metric.first()?.counter?.value?))
         });
-        let open = series.clone().filter(|(_, count)| *count > 0.0).take(MAX_SERIES as usize);
+        let open = series
+            .clone()
+            .filter(|(_, count)| *count > 0.0)
+            .take(MAX_SERIES as usize);
         Self {
             connections: open
                 .filter_map(|(tag, _)| OpenConnection::parse(&String::from_utf8_lossy(tag)))
@@ -67,8 +72,16 @@ pub(crate) struct OpenConnection {
 impl OpenConnection {
     pub(super) fn parse(tag: &str) -> Option<Self> {
         let fields: Vec<&str> = tag.splitn(8, '|').collect();
-        let [chain, generation, is_http, client, serial, source, destination, server_name] =
-            fields.try_into().ok()?;
+        let [
+            chain,
+            generation,
+            is_http,
+            client,
+            serial,
+            source,
+            destination,
+            server_name,
+        ] = fields.try_into().ok()?;
         Some(Self {
             chain: chain.to_owned(),
             generation: generation.parse().unwrap_or_default(),

@@ -74,8 +74,12 @@ pub(crate) fn outbound(
 ) -> lds::Listener {
     let of_hosts = [
         (!unknown.http.is_empty()).then(|| chain(external::HTTP, http_filters(external::SELECTOR))),
-        (!unknown.tls.is_empty())
-            .then(|| chain(external::TLS, vec![external::to_cluster(external::TLS, TcpTimeouts::default())])),
+        (!unknown.tls.is_empty()).then(|| {
+            chain(
+                external::TLS,
+                vec![external::to_cluster(external::TLS, TcpTimeouts::default())],
+            )
+        }),
     ];
     let of_services = [
         chain(destination::HTTP, http_filters(DESTINATION)),
@@ -134,13 +138,24 @@ pub(crate) fn clusters() -> [cds::Cluster; 2] {
         ..cluster::base(name.to_owned(), cds::cluster::DiscoveryType::OriginalDst)
     };
     let metadata = Some(telemetry::service_metadata(telemetry::PASSTHROUGH));
-    [cds::Cluster { metadata, ..cluster(PASSTHROUGH, None) }, cluster(APPLICATION, Some(priority))]
+    [
+        cds::Cluster {
+            metadata,
+            ..cluster(PASSTHROUGH, None)
+        },
+        cluster(APPLICATION, Some(priority)),
+    ]
 }
 
 /// The cluster with the application, with the limits of a Sidecar resource.
 pub(crate) fn application(limits: &ConnectionLimits) -> cds::Cluster {
     let [_, mut application] = clusters();
-    apply_limits(limits, AppProtocol::Undeclared, cluster::Path::Direct, &mut application);
+    apply_limits(
+        limits,
+        AppProtocol::Undeclared,
+        cluster::Path::Direct,
+        &mut application,
+    );
     application
 }
 
@@ -149,7 +164,9 @@ pub(crate) fn application(limits: &ConnectionLimits) -> cds::Cluster {
 pub(crate) fn routes() -> rds::RouteConfiguration {
     rds::RouteConfiguration {
         name: ROUTES.to_owned(),
-        vhds: Some(rds::Vhds { config_source: Some(ads()) }),
+        vhds: Some(rds::Vhds {
+            config_source: Some(ads()),
+        }),
         vhost_header: DESTINATION_HEADER.to_owned(),
         request_headers_to_remove: vec![DESTINATION_HEADER.to_owned()],
         max_direct_response_body_size_bytes: Some(MAX_RESPONSE),
@@ -173,27 +190,46 @@ pub(crate) fn host_name(name: &str) -> String {
 
 /// `selector` selects the virtual host.
 fn http_filters(selector: &str) -> Vec<lds::Filter> {
-    let destination = mutation::set(DESTINATION_HEADER, selector, HeaderAppendAction::OverwriteIfExistsOrAdd);
+    let destination = mutation::set(
+        DESTINATION_HEADER,
+        selector,
+        HeaderAppendAction::OverwriteIfExistsOrAdd,
+    );
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(http::rds(ROUTES)),
         ..http::manager(
             "outbound",
             vec![destination],
-            rules::filters().into_iter().chain([await_cluster()]).collect(),
+            rules::filters()
+                .into_iter()
+                .chain([await_cluster()])
+                .collect(),
         )
     };
-    vec![filter_state::client(), filter("envoy.filters.network.http_connection_manager", &manager)]
+    vec![
+        filter_state::client(),
+        filter("envoy.filters.network.http_connection_manager", &manager),
+    ]
 }
 
 /// Lets requests wait for a cluster that Envoy does not know yet.
 pub(crate) fn await_cluster() -> hcm::HttpFilter {
-    let odcds = OnDemandCds { source: Some(ads()), timeout: Some(duration(DISCOVERY_TIMEOUT)) };
-    http::http_filter("envoy.filters.http.on_demand", &OnDemand { odcds: Some(odcds) })
+    let odcds = OnDemandCds {
+        source: Some(ads()),
+        timeout: Some(duration(DISCOVERY_TIMEOUT)),
+    };
+    http::http_filter(
+        "envoy.filters.http.on_demand",
+        &OnDemand { odcds: Some(odcds) },
+    )
 }
 
 /// Lets connections wait for a cluster that Envoy does not know yet.
 pub(crate) fn await_tcp_cluster() -> tcp_proxy::OnDemand {
-    tcp_proxy::OnDemand { odcds_config: Some(ads()), timeout: Some(duration(DISCOVERY_TIMEOUT)) }
+    tcp_proxy::OnDemand {
+        odcds_config: Some(ads()),
+        timeout: Some(duration(DISCOVERY_TIMEOUT)),
+    }
 }
 
 /// The chain [`destination::TCP`] or [`destination::IMPORTED_TCP`]. With timeouts, its name contains them.
@@ -208,9 +244,14 @@ pub(super) fn tcp_chain(base: &str, timeouts: TcpTimeouts) -> lds::FilterChain {
     let filters = alpn.into_iter().chain([
         filter_state::client(),
         filter_state::cluster(DESTINATION),
-        filter("envoy.filters.network.tcp_proxy", &with_timeouts(proxy, timeouts)),
+        filter(
+            "envoy.filters.network.tcp_proxy",
+            &with_timeouts(proxy, timeouts),
+        ),
     ]);
-    let name = match [timeouts.idle, timeouts.max_duration].map(|time| time.unwrap_or_default().as_nanos()) {
+    let name = match [timeouts.idle, timeouts.max_duration]
+        .map(|time| time.unwrap_or_default().as_nanos())
+    {
         [0, 0] => base.to_owned(),
         [idle, max] => format!("{base}_idle_{idle}ns_max_{max}ns"),
     };
@@ -222,7 +263,12 @@ fn on_ports(ports: &[u16]) -> lds::ListenerFilterChainMatchPredicate {
     let predicate = |rule| lds::ListenerFilterChainMatchPredicate { rule: Some(rule) };
     let port = |port: &u16| {
         let start = i32::from(*port);
-        predicate(PortRule::DestinationPortRange(Int32Range { start, end: start + 1 }))
+        predicate(PortRule::DestinationPortRange(Int32Range {
+            start,
+            end: start + 1,
+        }))
     };
-    predicate(PortRule::OrMatch(MatchSet { rules: ports.iter().map(port).collect() }))
+    predicate(PortRule::OrMatch(MatchSet {
+        rules: ports.iter().map(port).collect(),
+    }))
 }

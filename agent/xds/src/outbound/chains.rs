@@ -13,8 +13,10 @@ use federation_model::AppProtocol;
 use super::destination::{ChainSelection, HTTP, IMPORTED_TCP, TCP, Unknown};
 use super::{capture, external, timeouts};
 
-const ALL_ADDRESSES: [(IpAddr, u8); 2] =
-    [(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0), (IpAddr::V6(Ipv6Addr::UNSPECIFIED), 0)];
+const ALL_ADDRESSES: [(IpAddr, u8); 2] = [
+    (IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0),
+    (IpAddr::V6(Ipv6Addr::UNSPECIFIED), 0),
+];
 
 pub(super) fn addresses(port: &ExternalPort) -> impl Iterator<Item = SocketAddr> {
     port.backends
@@ -36,17 +38,40 @@ pub(super) fn destinations(
     external: &[&ExternalPort],
 ) -> (Vec<(SocketAddr, ChainSelection)>, Unknown) {
     let (mut known, mut unknown) = (BTreeMap::new(), Unknown::default());
-    for (id, app, entry) in
-        ir.catalog.ports().filter(|(id, ..)| scope.includes(id, &id.port.service.namespace))
+    for (id, app, entry) in ir
+        .catalog
+        .ports()
+        .filter(|(id, ..)| scope.includes(id, &id.port.service.namespace))
     {
-        let selection = select(app, entry.spans_clusters, timeouts::of_port(view, &id), &mut unknown);
+        let selection = select(
+            app,
+            entry.spans_clusters,
+            timeouts::of_port(view, &id),
+            &mut unknown,
+        );
         let address = |address: &IpAddr| SocketAddr::new(*address, id.port.port.get());
-        known.extend(entry.addresses.iter().map(address).map(|address| (address, selection.clone())));
+        known.extend(
+            entry
+                .addresses
+                .iter()
+                .map(address)
+                .map(|address| (address, selection.clone())),
+        );
     }
-    for backend in view.backends().filter(|backend| backend.policy.tcp_timeouts != TcpTimeouts::default()) {
+    for backend in view
+        .backends()
+        .filter(|backend| backend.policy.tcp_timeouts != TcpTimeouts::default())
+    {
         if let Some(pod) = backend.pod() {
-            let selection = select(AppProtocol::Undeclared, false, backend.policy.tcp_timeouts, &mut unknown);
-            known.entry(SocketAddr::new(pod, backend.id.port.port.get())).or_insert(selection);
+            let selection = select(
+                AppProtocol::Undeclared,
+                false,
+                backend.policy.tcp_timeouts,
+                &mut unknown,
+            );
+            known
+                .entry(SocketAddr::new(pod, backend.id.port.port.get()))
+                .or_insert(selection);
         }
     }
     for external @ ExternalPort { id, host, port, .. } in external.iter().copied() {
@@ -70,7 +95,12 @@ pub(super) fn destinations(
                 &host.entry.addresses
             };
             for range in ranges {
-                unknown.ranges.entry(number).or_default().entry(*range).or_insert_with(|| chain.name.clone());
+                unknown
+                    .ranges
+                    .entry(number)
+                    .or_default()
+                    .entry(*range)
+                    .or_insert_with(|| chain.name.clone());
             }
             if has_routes {
                 protocol = ChainSelection::Declared(chain.name.clone().into());
@@ -96,7 +126,14 @@ fn select(
             return Cow::Borrowed(base);
         }
         let chain = capture::tcp_chain(base, timeouts);
-        Cow::Owned(unknown.chains.entry(chain.name.clone()).or_insert(chain).name.clone())
+        Cow::Owned(
+            unknown
+                .chains
+                .entry(chain.name.clone())
+                .or_insert(chain)
+                .name
+                .clone(),
+        )
     };
     match app {
         AppProtocol::Http | AppProtocol::Http2 => ChainSelection::Declared(HTTP.into()),
@@ -107,11 +144,16 @@ fn select(
 }
 
 /// `None` if the default chain has the same effect. Connections for other hosts on the same port then keep their destination.
-fn tcp_chain(view: ClientView<'_>, scope: &EgressScope, port: &ExternalPort) -> Option<FilterChain> {
+fn tcp_chain(
+    view: ClientView<'_>,
+    scope: &EgressScope,
+    port: &ExternalPort,
+) -> Option<FilterChain> {
     let entry = &port.host.entry;
     let is_transparent = scope.is_transparent(port);
     let keeps_address = is_transparent && entry.resolution == Resolution::Original;
-    let has_ranges = entry.addresses.is_empty() || entry.single_addresses().count() < entry.addresses.len();
+    let has_ranges =
+        entry.addresses.is_empty() || entry.single_addresses().count() < entry.addresses.len();
     match scope.outbound {
         _ if !has_ranges && scope.streams(port).next().is_none() => None,
         OutboundTrafficPolicy::AllowAny
@@ -122,7 +164,11 @@ fn tcp_chain(view: ClientView<'_>, scope: &EgressScope, port: &ExternalPort) -> 
         OutboundTrafficPolicy::RegistryOnly if keeps_address => {
             Some(capture::to_others(OutboundTrafficPolicy::AllowAny))
         }
-        _ => Some(external::chain(view, port, scope.streams(port).find(|route| route.sni.is_none()))),
+        _ => Some(external::chain(
+            view,
+            port,
+            scope.streams(port).find(|route| route.sni.is_none()),
+        )),
     }
 }
 

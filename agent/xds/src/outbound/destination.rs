@@ -60,53 +60,104 @@ pub(crate) fn matcher(
 ) -> Matcher {
     let mut services: BTreeMap<IpAddr, Protocols> = BTreeMap::new();
     for (address, protocol) in ports {
-        services.entry(address.ip()).or_default().insert(address.port(), protocol);
+        services
+            .entry(address.ip())
+            .or_default()
+            .insert(address.port(), protocol);
     }
     let single = |address: &IpAddr| (*address, if address.is_ipv4() { 32_u32 } else { 128 });
     // A pod with timeouts has an entry like a service.
     let is_listed = |pod: &&(IpAddr, u32)| **pod == single(&pod.0) && services.contains_key(&pod.0);
-    let pod_ranges: Vec<_> = pods.iter().filter(|pod| !is_listed(pod)).copied().map(range).collect();
+    let pod_ranges: Vec<_> = pods
+        .iter()
+        .filter(|pod| !is_listed(pod))
+        .copied()
+        .map(range)
+        .collect();
     let mut addresses: BTreeMap<(Protocols, bool), BTreeSet<IpAddr>> = BTreeMap::new();
     for (address, protocols) in services {
-        addresses.entry((protocols, pods.contains(&single(&address)))).or_default().insert(address);
+        addresses
+            .entry((protocols, pods.contains(&single(&address))))
+            .or_default()
+            .insert(address);
     }
-    let range_matchers = addresses.iter().map(|((protocols, is_pod), addresses)| IpRangeMatcher {
-        ranges: addresses.iter().map(single).map(range).collect(),
-        // A Service refuses connections to other ports. So does the agent, which has no cluster for them.
-        on_match: Some(nested(by_port(protocols, if *is_pod { detect(TCP) } else { chain(TCP) }))),
+    let range_matchers = addresses
+        .iter()
+        .map(|((protocols, is_pod), addresses)| IpRangeMatcher {
+            ranges: addresses.iter().map(single).map(range).collect(),
+            // A Service refuses connections to other ports. So does the agent, which has no cluster for them.
+            on_match: Some(nested(by_port(
+                protocols,
+                if *is_pod { detect(TCP) } else { chain(TCP) },
+            ))),
+        });
+    let pods = (!pod_ranges.is_empty()).then(|| IpRangeMatcher {
+        ranges: pod_ranges,
+        on_match: Some(detect(TCP)),
     });
-    let pods =
-        (!pod_ranges.is_empty()).then(|| IpRangeMatcher { ranges: pod_ranges, on_match: Some(detect(TCP)) });
-    let ranges = IpMatcher { range_matchers: range_matchers.chain(pods).collect() };
+    let ranges = IpMatcher {
+        range_matchers: range_matchers.chain(pods).collect(),
+    };
     let others = by_unknown_port(unknown).map(nested);
-    tree(&DestinationIpInput {}, TreeType::CustomMatch(extension("ranges", &ranges)), others)
+    tree(
+        &DestinationIpInput {},
+        TreeType::CustomMatch(extension("ranges", &ranges)),
+        others,
+    )
 }
 
 /// Selects the filter chain for other addresses. Without one, the default filter chain applies.
-fn by_unknown_port(Unknown { http, tls, ranges, .. }: &Unknown) -> Option<Matcher> {
-    let ports: BTreeSet<u16> = http.iter().chain(tls).chain(ranges.keys()).copied().collect();
+fn by_unknown_port(
+    Unknown {
+        http, tls, ranges, ..
+    }: &Unknown,
+) -> Option<Matcher> {
+    let ports: BTreeSet<u16> = http
+        .iter()
+        .chain(tls)
+        .chain(ranges.keys())
+        .copied()
+        .collect();
     let of = |port: u16| {
         let by_sni = tls.contains(&port).then(|| chain(external::TLS));
         let otherwise = match ranges.get(&port) {
             None => by_sni,
             Some(ranges) => {
                 // A name in the SNI is more specific than a range with all addresses.
-                let ranges = ranges.iter().filter(|((_, length), _)| *length > 0 || !tls.contains(&port));
+                let ranges = ranges
+                    .iter()
+                    .filter(|((_, length), _)| *length > 0 || !tls.contains(&port));
                 let ranges = ranges.map(|((address, length), name)| IpRangeMatcher {
                     ranges: vec![range((*address, (*length).into()))],
                     on_match: Some(chain(name)),
                 });
-                let ranges = extension("ranges", &IpMatcher { range_matchers: ranges.collect() });
-                Some(nested(tree(&DestinationIpInput {}, TreeType::CustomMatch(ranges), by_sni)))
+                let ranges = extension(
+                    "ranges",
+                    &IpMatcher {
+                        range_matchers: ranges.collect(),
+                    },
+                );
+                Some(nested(tree(
+                    &DestinationIpInput {},
+                    TreeType::CustomMatch(ranges),
+                    by_sni,
+                )))
             }
         };
         if !http.contains(&port) {
             return otherwise;
         }
         let detected = HTTP_DETECTED.map(|protocol| (protocol.to_owned(), chain(external::HTTP)));
-        Some(nested(tree(&ApplicationProtocolInput {}, exact(detected), otherwise)))
+        Some(nested(tree(
+            &ApplicationProtocolInput {},
+            exact(detected),
+            otherwise,
+        )))
     };
-    let ports: Vec<_> = ports.into_iter().filter_map(|port| Some((port.to_string(), of(port)?))).collect();
+    let ports: Vec<_> = ports
+        .into_iter()
+        .filter_map(|port| Some((port.to_string(), of(port)?)))
+        .collect();
     (!ports.is_empty()).then(|| tree(&DestinationPortInput {}, exact(ports), None))
 }
 
@@ -120,10 +171,15 @@ fn by_port(protocols: &Protocols, others: OnMatch) -> Matcher {
         ChainSelection::Declared(name) => chain(name),
         ChainSelection::Detected(otherwise) => detect(otherwise),
     };
-    let ports = protocols.iter().map(|(port, protocol)| (port.to_string(), of(protocol)));
+    let ports = protocols
+        .iter()
+        .map(|(port, protocol)| (port.to_string(), of(protocol)));
     tree(&DestinationPortInput {}, exact(ports), Some(others))
 }
 
 fn range((address, length): (IpAddr, u32)) -> CidrRange {
-    CidrRange { address_prefix: address.to_string(), prefix_len: Some(length) }
+    CidrRange {
+        address_prefix: address.to_string(),
+        prefix_len: Some(length),
+    }
 }

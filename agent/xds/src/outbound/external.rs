@@ -46,7 +46,10 @@ pub(crate) const SELECTOR: &str = "external/%REQ(:authority)%:%DOWNSTREAM_LOCAL_
 pub(crate) fn domains(host: &str, port: u16) -> Vec<String> {
     // Envoy accepts a wildcard only at the beginning.
     let prefix = if host.starts_with('*') { "" } else { PREFIX };
-    vec![format!("{prefix}{host}:{port}"), format!("{prefix}{host}:{port}:{port}")]
+    vec![
+        format!("{prefix}{host}:{port}"),
+        format!("{prefix}{host}:{port}:{port}"),
+    ]
 }
 
 /// The virtual host for requests to other hosts.
@@ -72,17 +75,32 @@ pub(crate) fn chain(
     let first = route.and_then(|route| route.to.first()?.0.as_ref());
     let timeouts = timeouts::of_port(view, first.unwrap_or(&port.id));
     let Some(StreamRoute { to, sni, .. }) = route else {
-        return listener::chain(&name, vec![filter_state::client(), to_cluster(&name, timeouts)]);
+        return listener::chain(
+            &name,
+            vec![filter_state::client(), to_cluster(&name, timeouts)],
+        );
     };
-    let names: Vec<_> =
-        to.iter().map(|(id, _)| id.as_ref().map_or_else(|| REFUSED.to_owned(), upstream::name)).collect();
-    let weighted: Vec<_> = names.iter().zip(to).map(|(name, (_, weight))| (name.as_str(), *weight)).collect();
+    let names: Vec<_> = to
+        .iter()
+        .map(|(id, _)| {
+            id.as_ref()
+                .map_or_else(|| REFUSED.to_owned(), upstream::name)
+        })
+        .collect();
+    let weighted: Vec<_> = names
+        .iter()
+        .zip(to)
+        .map(|(name, (_, weight))| (name.as_str(), *weight))
+        .collect();
     let filters = vec![
         filter_state::client(),
         filter_state::set(&filter_state::weighted_cluster(&weighted)),
         to_cluster(REFUSED, timeouts),
     ];
-    listener::chain(&sni.iter().fold(name, |name, sni| format!("{name}/{sni}")), filters)
+    listener::chain(
+        &sni.iter().fold(name, |name, sni| format!("{name}/{sni}")),
+        filters,
+    )
 }
 
 /// The listener that reads the SNI. `chains` are by server name and port.
@@ -117,8 +135,14 @@ pub(crate) fn tls_listener(
 
 /// Forwards connections to a cluster that Envoy may not know yet.
 pub(crate) fn to_cluster(name: &str, timeouts: TcpTimeouts) -> lds::Filter {
-    let proxy = TcpProxy { on_demand: Some(await_tcp_cluster()), ..forward_to(name, true) };
-    filter("envoy.filters.network.tcp_proxy", &listener::with_timeouts(proxy, timeouts))
+    let proxy = TcpProxy {
+        on_demand: Some(await_tcp_cluster()),
+        ..forward_to(name, true)
+    };
+    filter(
+        "envoy.filters.network.tcp_proxy",
+        &listener::with_timeouts(proxy, timeouts),
+    )
 }
 
 /// The cluster with the listener for TLS.
@@ -129,5 +153,8 @@ pub(crate) fn tls_cluster() -> Cluster {
 /// A cluster with another listener of this Envoy. The PROXY protocol tells it the original destination.
 pub(crate) fn proxy_protocol_cluster(name: &str, listener: SocketAddr) -> Cluster {
     let socket = tls::after_proxy_header(ProxyProtocolVersion::V2, tls::plain());
-    Cluster { transport_socket: Some(socket), ..cluster::single_endpoint(name.to_owned(), listener) }
+    Cluster {
+        transport_socket: Some(socket),
+        ..cluster::single_endpoint(name.to_owned(), listener)
+    }
 }

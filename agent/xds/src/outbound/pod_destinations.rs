@@ -24,7 +24,10 @@ pub(super) type PodRanges = BTreeSet<(IpAddr, u32)>;
 pub(super) fn range_of(pod: IpAddr) -> (IpAddr, u32) {
     match pod {
         IpAddr::V4(address) => (IpAddr::from((address.to_bits() & !0xff).to_be_bytes()), 24),
-        IpAddr::V6(address) => (IpAddr::from((address.to_bits() & !0xffff).to_be_bytes()), 112),
+        IpAddr::V6(address) => (
+            IpAddr::from((address.to_bits() & !0xffff).to_be_bytes()),
+            112,
+        ),
     }
 }
 
@@ -54,7 +57,8 @@ impl PodDestinations {
         let pods = self.0.iter_mut().filter(|(address, _)| {
             ranges.contains(&range_of(address.ip())) && services.get(&address.to_string()).is_none()
         });
-        pods.map(|(address, memo)| memo.get(ir.pod_endpoint(*address), upstream)).collect()
+        pods.map(|(address, memo)| memo.get(ir.pod_endpoint(*address), upstream))
+            .collect()
     }
 }
 
@@ -67,14 +71,24 @@ pub(super) fn of_headless_services(
 ) -> Vec<Endpoint> {
     let is_headless = |id: &BackendId| id.domain == Domain::Cluster && id.address.is_none();
     let headless = backends.values().filter(|backend| is_headless(&backend.id));
-    let addresses = headless.flat_map(|backend| backend.port.endpoints()).map(|endpoint| endpoint.address);
-    let addresses: BTreeSet<_> = addresses.filter(|pod| ranges.contains(&range_of(pod.ip()))).collect();
-    addresses.into_iter().take(max).map(|address| ir.pod_endpoint(address)).collect()
+    let addresses = headless
+        .flat_map(|backend| backend.port.endpoints())
+        .map(|endpoint| endpoint.address);
+    let addresses: BTreeSet<_> = addresses
+        .filter(|pod| ranges.contains(&range_of(pod.ip())))
+        .collect();
+    addresses
+        .into_iter()
+        .take(max)
+        .map(|address| ir.pod_endpoint(address))
+        .collect()
 }
 
 pub(super) fn upstream(endpoint: &Endpoint) -> Upstream {
-    let (name, port) =
-        (endpoint.address.to_string(), PortEndpoints::new(AppProtocol::Undeclared, vec![endpoint.clone()]));
+    let (name, port) = (
+        endpoint.address.to_string(),
+        PortEndpoints::new(AppProtocol::Undeclared, vec![endpoint.clone()]),
+    );
     let cluster = Cluster {
         alt_stat_name: format!("local/{name}"),
         ..cluster::service(name.clone(), &port, cluster::Path::Direct, &[])

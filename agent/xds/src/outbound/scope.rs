@@ -36,7 +36,12 @@ impl Scope {
     ) -> Self {
         let all = scope.external.iter();
         let mut all: Vec<_> = all
-            .filter_map(|index| Some((view.external_ports().get(*index)?.as_ref(), upstreams.get(*index)?)))
+            .filter_map(|index| {
+                Some((
+                    view.external_ports().get(*index)?.as_ref(),
+                    upstreams.get(*index)?,
+                ))
+            })
             .collect();
         let ports = with_listener(&all);
         // An address that several ServiceEntries name belongs to the oldest.
@@ -45,9 +50,15 @@ impl Scope {
         let (known, unknown) = destinations(ir, view, scope, &oldest_first);
         let tls = (!unknown.tls.is_empty())
             .then(|| external::tls_listener(tls_chains(view, scope, &ports), scope.outbound));
-        let tls_upstream = tls.is_some().then(|| Upstream::inline(&external::tls_cluster()));
+        let tls_upstream = tls
+            .is_some()
+            .then(|| Upstream::inline(&external::tls_cluster()));
         // The last cluster with a name replaces the others.
-        let upstreams = all.iter().rev().flat_map(|(_, upstreams)| *upstreams).chain(&tls_upstream);
+        let upstreams = all
+            .iter()
+            .rev()
+            .flat_map(|(_, upstreams)| *upstreams)
+            .chain(&tls_upstream);
         let listeners = [false, true].map(|ipv6| {
             let outbound = capture::outbound(&known, pods, &unknown, scope.outbound, ipv6);
             let outbound = settings::apply(outbound, ir.policies.all.http);
@@ -59,14 +70,18 @@ impl Scope {
                     .collect(),
             )
         });
-        let (for_all, by_client): (Vec<_>, _) =
-            virtual_hosts(&oldest_first, ir.semantics()).partition(|host| host.routes.are_for_all());
+        let (for_all, by_client): (Vec<_>, _) = virtual_hosts(&oldest_first, ir.semantics())
+            .partition(|host| host.routes.are_for_all());
         let others = (!unknown.http.is_empty()).then(|| external::others(scope.outbound));
         let others = others.map(|host| (host.name.clone(), Resource::new(&host)));
         Self {
             listeners,
             upstreams: upstream::by_type(upstreams),
-            virtual_hosts: for_all.iter().map(|host| host.encode(Client::UNKNOWN)).chain(others).collect(),
+            virtual_hosts: for_all
+                .iter()
+                .map(|host| host.encode(Client::UNKNOWN))
+                .chain(others)
+                .collect(),
             by_client,
         }
     }
@@ -77,13 +92,23 @@ impl Scope {
     }
 
     pub(super) fn virtual_hosts(&self, client: Client<'_>) -> [ResourceSet; 2] {
-        [self.virtual_hosts.clone(), self.by_client.iter().map(|host| host.encode(client)).collect()]
+        [
+            self.virtual_hosts.clone(),
+            self.by_client
+                .iter()
+                .map(|host| host.encode(client))
+                .collect(),
+        ]
     }
 }
 
 /// Only routes lead to the other ports.
 fn with_listener<'a, T>(ports: &[(&'a ExternalPort, T)]) -> Vec<&'a ExternalPort> {
-    ports.iter().map(|(port, _)| *port).filter(|port| port.id.entry_namespace.is_none()).collect()
+    ports
+        .iter()
+        .map(|(port, _)| *port)
+        .filter(|port| port.id.entry_namespace.is_none())
+        .collect()
 }
 
 /// Envoy rejects all virtual hosts if two have the same domain, so only the first one gets it.
@@ -98,14 +123,23 @@ fn virtual_hosts<'a>(
         for address in addresses(port) {
             domains.push(address.to_string());
             if selects_by_host(port) {
-                let host =
-                    if address.is_ipv4() { address.ip().to_string() } else { format!("[{}]", address.ip()) };
+                let host = if address.is_ipv4() {
+                    address.ip().to_string()
+                } else {
+                    format!("[{}]", address.ip())
+                };
                 domains.extend(external::domains(&host, number));
             }
         }
         domains.retain(|domain| taken.insert(domain.clone()));
         let cluster = upstream::name(&port.id);
-        let host = VirtualHost { id: port.id.clone(), routes, cluster, domains, semantics };
+        let host = VirtualHost {
+            id: port.id.clone(),
+            routes,
+            cluster,
+            domains,
+            semantics,
+        };
         (!host.domains.is_empty()).then_some(host)
     })
 }

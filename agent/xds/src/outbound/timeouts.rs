@@ -13,26 +13,39 @@ pub(super) fn common(backends: &Backends) -> Timeouts {
     let limited = backends.values().filter(|backend| {
         backend.id.subset.is_none() && backend.policy.tcp_timeouts != TcpTimeouts::default()
     });
-    limited.map(|backend| (backend.id.clone(), backend.policy.tcp_timeouts)).collect()
+    limited
+        .map(|backend| (backend.id.clone(), backend.policy.tcp_timeouts))
+        .collect()
 }
 
 /// The ports for which a client has other timeouts than clients without DestinationRules of their own.
 pub(super) fn own(view: ClientView<'_>) -> Timeouts {
     let common = |id: &BackendId| {
         let backend = match id.domain {
-            Domain::External => view.external_port(&id.port).and_then(|port| port.backend(id)),
+            Domain::External => view
+                .external_port(&id.port)
+                .and_then(|port| port.backend(id)),
             _ => view.layers().common.get(id),
         };
-        backend.map(|backend| backend.policy.tcp_timeouts).unwrap_or_default()
+        backend
+            .map(|backend| backend.policy.tcp_timeouts)
+            .unwrap_or_default()
     };
-    let differing = view
-        .own_backends()
-        .filter(|backend| backend.id.subset.is_none() && backend.policy.tcp_timeouts != common(&backend.id));
-    differing.map(|backend| (backend.id.clone(), backend.policy.tcp_timeouts)).collect()
+    let differing = view.own_backends().filter(|backend| {
+        backend.id.subset.is_none() && backend.policy.tcp_timeouts != common(&backend.id)
+    });
+    differing
+        .map(|backend| (backend.id.clone(), backend.policy.tcp_timeouts))
+        .collect()
 }
 
 /// The timeouts of a client for a port, or for one of its subsets.
 pub(super) fn of_port(view: ClientView<'_>, id: &BackendId) -> TcpTimeouts {
-    let backend = view.backend(&BackendId { subset: None, ..id.clone() });
-    backend.map(|backend| backend.policy.tcp_timeouts).unwrap_or_default()
+    let backend = view.backend(&BackendId {
+        subset: None,
+        ..id.clone()
+    });
+    backend
+        .map(|backend| backend.policy.tcp_timeouts)
+        .unwrap_or_default()
 }

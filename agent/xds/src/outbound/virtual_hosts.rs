@@ -32,31 +32,45 @@ impl VirtualHosts {
     /// Writes the hosts that all clients have in common to `shared`.
     pub(super) fn update(&mut self, ir: &Ir, view: ClientView<'_>, shared: &mut Snapshot) {
         let backends = view.layers().common;
-        let hosts = self.all_hosts.get((ir.catalog.clone(), view.routes().clone()), |_| {
-            // Clients of a headless Service connect to its pods.
-            let ports = view.routes().iter().filter(|(id, _)| id.address.is_some());
-            let hosts = ports.flat_map(|(id, routes)| {
-                let names = backends.get(id).into_iter().flat_map(|backend| upstream::names(backend));
-                names.map(|cluster| VirtualHost {
-                    id: id.clone(),
-                    routes: routes.clone(),
-                    domains: vec![cluster.clone()],
-                    cluster,
-                    semantics: ir.semantics(),
-                })
+        let hosts = self
+            .all_hosts
+            .get((ir.catalog.clone(), view.routes().clone()), |_| {
+                // Clients of a headless Service connect to its pods.
+                let ports = view.routes().iter().filter(|(id, _)| id.address.is_some());
+                let hosts = ports.flat_map(|(id, routes)| {
+                    let names = backends
+                        .get(id)
+                        .into_iter()
+                        .flat_map(|backend| upstream::names(backend));
+                    names.map(|cluster| VirtualHost {
+                        id: id.clone(),
+                        routes: routes.clone(),
+                        domains: vec![cluster.clone()],
+                        cluster,
+                        semantics: ir.semantics(),
+                    })
+                });
+                let (for_all, by_client): (Vec<_>, _) =
+                    hosts.partition(|host| host.routes.are_for_all());
+                self.client_hosts = by_client.into();
+                let for_all = for_all
+                    .into_iter()
+                    .map(|host| ((host.id.clone(), host.cluster.clone()), host));
+                let hosts = self
+                    .hosts
+                    .update(for_all, |_, host| host.encode(Client::UNKNOWN))
+                    .into_iter()
+                    .map(|(_, host)| host.as_ref().clone());
+                let default = route::with_defaults(capture::default_host(), ir.semantics());
+                Resources::shared(
+                    hosts
+                        .chain([(default.name.clone(), Resource::new(&default))])
+                        .collect(),
+                )
             });
-            let (for_all, by_client): (Vec<_>, _) = hosts.partition(|host| host.routes.are_for_all());
-            self.client_hosts = by_client.into();
-            let for_all = for_all.into_iter().map(|host| ((host.id.clone(), host.cluster.clone()), host));
-            let hosts = self
-                .hosts
-                .update(for_all, |_, host| host.encode(Client::UNKNOWN))
-                .into_iter()
-                .map(|(_, host)| host.as_ref().clone());
-            let default = route::with_defaults(capture::default_host(), ir.semantics());
-            Resources::shared(hosts.chain([(default.name.clone(), Resource::new(&default))]).collect())
-        });
-        shared.resources_mut(ResourceType::VirtualHost).advance(&hosts);
+        shared
+            .resources_mut(ResourceType::VirtualHost)
+            .advance(&hosts);
         let routes = capture::routes();
         shared.share(
             ResourceType::Route,
@@ -71,9 +85,14 @@ impl VirtualHosts {
         }
         let key = (client.namespace.cloned(), client.labels.clone());
         let hosts = self.by_client.get(self.client_hosts.clone(), key, |_| {
-            let hosts = self.client_hosts.iter().filter_map(|host| host.encode_for(client));
+            let hosts = self
+                .client_hosts
+                .iter()
+                .filter_map(|host| host.encode_for(client));
             let share = |(name, host): (String, Resource)| {
-                let shared = self.by_version.get(self.client_hosts.clone(), host.version.clone(), |_| host);
+                let shared =
+                    self.by_version
+                        .get(self.client_hosts.clone(), host.version.clone(), |_| host);
                 (name, shared.as_ref().clone())
             };
             hosts.map(share).collect()

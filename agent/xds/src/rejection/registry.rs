@@ -37,7 +37,10 @@ impl RejectedResources {
             id = reports.last_reporter;
             false
         });
-        Reporter { all: self.clone(), id }
+        Reporter {
+            all: self.clone(),
+            id,
+        }
     }
 
     /// Each resource with the message of the oldest reporter.
@@ -48,7 +51,11 @@ impl RejectedResources {
     /// Waits until [`Self::all`] differs from `known`. Cancel-safe.
     pub async fn changed_from(&self, known: &ByResource) {
         // It cannot fail, because `self` holds the sender.
-        let _ = self.0.subscribe().wait_for(|reports| merge(reports) != *known).await;
+        let _ = self
+            .0
+            .subscribe()
+            .wait_for(|reports| merge(reports) != *known)
+            .await;
     }
 }
 
@@ -88,7 +95,8 @@ mod tests {
     #[test]
     fn resource_is_listed_until_its_last_reporter_ends() {
         let rejected = RejectedResources::default();
-        let report = |message: &str| ByResource::from([("HTTPRoute a/b".to_owned(), message.to_owned())]);
+        let report =
+            |message: &str| ByResource::from([("HTTPRoute a/b".to_owned(), message.to_owned())]);
         let (first, second) = (rejected.reporter(), rejected.reporter());
         second.set(report("second"));
         first.set(report("first"));

@@ -36,7 +36,11 @@ impl Tail {
 
 impl Body {
     pub(super) fn new(type_url: String, value: Vec<u8>, tail: Option<Tail>) -> Self {
-        Self(Arc::new(Parts { head: Any { type_url, value }, tail, joined: OnceLock::new() }))
+        Self(Arc::new(Parts {
+            head: Any { type_url, value },
+            tail,
+            joined: OnceLock::new(),
+        }))
     }
 
     /// A copy for a response. Unlike a borrowed message, the resource does not keep it.

@@ -59,7 +59,9 @@ impl ResourceType {
     pub fn from_type_url(url: &str) -> Option<Self> {
         static URLS: LazyLock<[(ResourceType, String); 7]> =
             LazyLock::new(|| ResourceType::ALL.map(|kind| (kind, kind.type_url())));
-        URLS.iter().find(|(_, known)| known == url).map(|(kind, _)| *kind)
+        URLS.iter()
+            .find(|(_, known)| known == url)
+            .map(|(kind, _)| *kind)
     }
 
     /// The name for status, logs and metrics.

@@ -46,13 +46,24 @@ impl Resources {
     /// Resources for all Envoys.
     pub fn shared(shared: ResourceSet) -> Self {
         let version = Version(shared.hash);
-        Self { version, shared, shared_version: version, ..Self::default() }
+        Self {
+            version,
+            shared,
+            shared_version: version,
+            ..Self::default()
+        }
     }
 
     /// Resources for all Envoys. A wildcard subscription includes only those in `always`.
     pub fn on_demand(shared: ResourceSet, always: BTreeSet<String>) -> Self {
         let version = Version(hash([(shared.hash, &always)]));
-        Self { version, shared, shared_version: version, always: Some(always.into()), ..Self::default() }
+        Self {
+            version,
+            shared,
+            shared_version: version,
+            always: Some(always.into()),
+            ..Self::default()
+        }
     }
 
     /// Continues with `next`, and remembers how its shared resources differ.
@@ -60,13 +71,27 @@ impl Resources {
         if self.version == next.version {
             return;
         }
-        let is_new = |(name, resource): &(&String, &Resource)| self.shared.get(*name) != Some(resource);
+        let is_new =
+            |(name, resource): &(&String, &Resource)| self.shared.get(*name) != Some(resource);
         let added = next.shared.iter().filter(is_new).map(|(name, _)| name);
-        let removed = self.shared.keys().filter(|name| !next.shared.contains_key(*name));
-        let [before, now] = [&*self, next].map(|resources| resources.always.clone().unwrap_or_default());
-        let names = added.chain(removed).chain(before.symmetric_difference(&now)).cloned().collect();
-        *self =
-            Self { changes: Some(Arc::new(Changes { since: self.shared_version, names })), ..next.clone() };
+        let removed = self
+            .shared
+            .keys()
+            .filter(|name| !next.shared.contains_key(*name));
+        let [before, now] =
+            [&*self, next].map(|resources| resources.always.clone().unwrap_or_default());
+        let names = added
+            .chain(removed)
+            .chain(before.symmetric_difference(&now))
+            .cloned()
+            .collect();
+        *self = Self {
+            changes: Some(Arc::new(Changes {
+                since: self.shared_version,
+                names,
+            })),
+            ..next.clone()
+        };
     }
 
     /// Replaces all resources except the added ones.
@@ -106,16 +131,31 @@ impl Resources {
         if since == self.shared_version {
             return Some(&NONE);
         }
-        self.changes.as_ref().filter(|changes| changes.since == since).map(|changes| &changes.names)
+        self.changes
+            .as_ref()
+            .filter(|changes| changes.since == since)
+            .map(|changes| &changes.names)
     }
 
     /// The names of all resources that may differ from `previous`; `None` if they are not known.
-    pub fn changed_since<'a>(&'a self, previous: &'a Self) -> Option<impl Iterator<Item = &'a String>> {
+    pub fn changed_since<'a>(
+        &'a self,
+        previous: &'a Self,
+    ) -> Option<impl Iterator<Item = &'a String>> {
         let shared = self.shared_changes(previous.shared_version)?;
-        let layers =
-            changed_sets(&self.added, &previous.added).chain(changed_sets(&self.offered, &previous.offered));
-        let preloaded = if self.preloaded == previous.preloaded { &[] } else { self.preloaded() };
-        Some(shared.iter().chain(layers.flat_map(|set| set.keys())).chain(preloaded))
+        let layers = changed_sets(&self.added, &previous.added)
+            .chain(changed_sets(&self.offered, &previous.offered));
+        let preloaded = if self.preloaded == previous.preloaded {
+            &[]
+        } else {
+            self.preloaded()
+        };
+        Some(
+            shared
+                .iter()
+                .chain(layers.flat_map(|set| set.keys()))
+                .chain(preloaded),
+        )
     }
 
     /// The resources that all Envoys of its kind can have.
@@ -141,16 +181,28 @@ impl Resources {
     /// All resources.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &Resource)> {
         self.layers().enumerate().flat_map(move |(index, set)| {
-            set.iter()
-                .filter(move |(name, _)| self.layers().take(index).all(|above| !above.contains_key(*name)))
+            set.iter().filter(move |(name, _)| {
+                self.layers()
+                    .take(index)
+                    .all(|above| !above.contains_key(*name))
+            })
         })
     }
 
     /// The resources of a wildcard subscription. One can appear twice.
     pub fn listed(&self) -> impl Iterator<Item = (&String, &Resource)> {
-        let shared = if self.always.is_none() { Some(&self.shared) } else { None };
-        let names = shared.into_iter().chain(&self.added).flat_map(|set| set.keys());
-        let names = names.chain(self.always.as_deref().into_iter().flatten()).chain(self.preloaded());
+        let shared = if self.always.is_none() {
+            Some(&self.shared)
+        } else {
+            None
+        };
+        let names = shared
+            .into_iter()
+            .chain(&self.added)
+            .flat_map(|set| set.keys());
+        let names = names
+            .chain(self.always.as_deref().into_iter().flatten())
+            .chain(self.preloaded());
         names.filter_map(|name| Some((name, self.get(name)?)))
     }
 
@@ -172,12 +224,19 @@ impl Resources {
 
     /// By precedence.
     fn layers(&self) -> impl Iterator<Item = &ResourceSet> {
-        self.offered.iter().rev().chain([&self.shared]).chain(self.added.iter().rev())
+        self.offered
+            .iter()
+            .rev()
+            .chain([&self.shared])
+            .chain(self.added.iter().rev())
     }
 }
 
 /// The sets of both lists, except where both have the same one.
-fn changed_sets<'a>(a: &'a [ResourceSet], b: &'a [ResourceSet]) -> impl Iterator<Item = &'a ResourceSet> {
+fn changed_sets<'a>(
+    a: &'a [ResourceSet],
+    b: &'a [ResourceSet],
+) -> impl Iterator<Item = &'a ResourceSet> {
     let pairs = (0..a.len().max(b.len())).map(|index| [a.get(index), b.get(index)]);
     pairs.filter(|[a, b]| a != b).flatten().flatten()
 }

@@ -14,7 +14,9 @@ use rbac::principal::Identifier;
 
 use super::identity::{behind_gateway, gateway, identity};
 use super::jwt;
-use super::logic::{all_clients, all_requests, not, one_client, one_request, permission, policy, principal};
+use super::logic::{
+    all_clients, all_requests, not, one_client, one_request, permission, policy, principal,
+};
 use crate::common::messages::{exact, glob, header, regex};
 use crate::http::rules::text;
 
@@ -46,48 +48,92 @@ enum Part {
 
 impl RuleEncoder<'_> {
     pub(super) fn rule(self, rule: &AuthorizationRule) -> rbac::Policy {
-        let encode =
-            |conditions: &[Condition]| split(conditions.iter().map(|one| self.condition(one)).collect());
+        let encode = |conditions: &[Condition]| {
+            split(conditions.iter().map(|one| self.condition(one)).collect())
+        };
         let (mut clients, mut requests) = encode(&rule.when);
         if !rule.from.is_empty() {
-            clients.push(one_client(rule.from.iter().map(|entry| all_clients(encode(entry).0)).collect()));
+            clients.push(one_client(
+                rule.from
+                    .iter()
+                    .map(|entry| all_clients(encode(entry).0))
+                    .collect(),
+            ));
         }
         if !rule.to.is_empty() {
-            requests.push(one_request(rule.to.iter().map(|entry| all_requests(encode(entry).1)).collect()));
+            requests.push(one_request(
+                rule.to
+                    .iter()
+                    .map(|entry| all_requests(encode(entry).1))
+                    .collect(),
+            ));
         }
-        rbac::Policy { permissions: vec![all_requests(requests)], principals: vec![all_clients(clients)] }
+        rbac::Policy {
+            permissions: vec![all_requests(requests)],
+            principals: vec![all_clients(clients)],
+        }
     }
 
-    fn condition(self, Condition { attribute, is_negated }: &Condition) -> Part {
+    fn condition(
+        self,
+        Condition {
+            attribute,
+            is_negated,
+        }: &Condition,
+    ) -> Part {
         let request = |rules: Vec<Rule>| {
             let any = one_request(rules.into_iter().map(permission).collect());
-            Part::Request(if *is_negated { permission(Rule::NotRule(Box::new(any))) } else { any })
+            Part::Request(if *is_negated {
+                permission(Rule::NotRule(Box::new(any)))
+            } else {
+                any
+            })
         };
         let client = |matching| Part::Client(if *is_negated { not(matching) } else { matching });
-        let token = |claims: Vec<Identifier>| client(one_client(claims.into_iter().map(principal).collect()));
+        let token = |claims: Vec<Identifier>| {
+            client(one_client(claims.into_iter().map(principal).collect()))
+        };
         let header = |name: &str, matchers: Vec<HeaderMatchSpecifier>| {
-            let rules = matchers.into_iter().map(|matcher| Rule::Header(header(name, matcher)));
+            let rules = matchers
+                .into_iter()
+                .map(|matcher| Rule::Header(header(name, matcher)));
             request(rules.collect())
         };
         let grants = self.grants != *is_negated;
         match attribute {
             Attribute::Identity(ids) => {
-                let named = one_client(ids.iter().map(|id| identity(id, self.own, grants)).collect());
+                let named = one_client(
+                    ids.iter()
+                        .map(|id| identity(id, self.own, grants))
+                        .collect(),
+                );
                 // The local gateway connects for pods without an identity.
                 client(all_clients(vec![named, not(gateway(self.own.as_str()))]))
             }
             Attribute::Address(all) => client(self.source(all, false, grants)),
             Attribute::ForwardedAddress(all) => client(self.source(all, true, grants)),
-            Attribute::Destination(all) => request(all.iter().map(range).map(Rule::DestinationIp).collect()),
-            Attribute::Port(ports) => {
-                request(ports.iter().map(|port| Rule::DestinationPort(port.get().into())).collect())
+            Attribute::Destination(all) => {
+                request(all.iter().map(range).map(Rule::DestinationIp).collect())
             }
-            Attribute::ServerName(names) => {
-                request(names.iter().map(|name| Rule::RequestedServerName(glob(name))).collect())
-            }
+            Attribute::Port(ports) => request(
+                ports
+                    .iter()
+                    .map(|port| Rule::DestinationPort(port.get().into()))
+                    .collect(),
+            ),
+            Attribute::ServerName(names) => request(
+                names
+                    .iter()
+                    .map(|name| Rule::RequestedServerName(glob(name)))
+                    .collect(),
+            ),
             Attribute::Host(hosts) => {
                 // Istio compares the port too. A client could then avoid a rule that denies, because routes ignore the port.
-                let port = if grants && self.semantics.is_istio() { "" } else { "(:[0-9]+)?" };
+                let port = if grants && self.semantics.is_istio() {
+                    ""
+                } else {
+                    "(:[0-9]+)?"
+                };
                 let host = |host: &Glob| {
                     let pattern = format!("(?i){}{port}", glob_regex(host, "."));
                     HeaderMatchSpecifier::StringMatch(regex(pattern))
@@ -99,25 +145,47 @@ impl RuleEncoder<'_> {
                 let method = |name: &Glob| {
                     // `*` becomes a regular expression, for which Envoy rejects this flag.
                     let ignore_case = !grants && *name != Glob::Any;
-                    HeaderMatchSpecifier::StringMatch(StringMatcher { ignore_case, ..glob(name) })
+                    HeaderMatchSpecifier::StringMatch(StringMatcher {
+                        ignore_case,
+                        ..glob(name)
+                    })
                 };
                 header(":method", methods.iter().map(method).collect())
             }
             Attribute::Header(name, values) => header(name, values.iter().map(value).collect()),
-            Attribute::TokenSubject(subjects) => token(subjects.iter().flat_map(jwt::subject).collect()),
-            Attribute::Claim(names, values) => {
-                token(values.iter().map(|value| jwt::claim(names, value)).collect())
+            Attribute::TokenSubject(subjects) => {
+                token(subjects.iter().flat_map(jwt::subject).collect())
             }
-            Attribute::Path(paths) => {
-                request(paths.iter().map(|path| url_path(text(&path_condition(path, grants)))).collect())
-            }
+            Attribute::Claim(names, values) => token(
+                values
+                    .iter()
+                    .map(|value| jwt::claim(names, value))
+                    .collect(),
+            ),
+            Attribute::Path(paths) => request(
+                paths
+                    .iter()
+                    .map(|path| url_path(text(&path_condition(path, grants))))
+                    .collect(),
+            ),
         }
     }
 
     /// Clients with an address in the ranges. An east-west gateway hides the address, which can then be in any range.
     fn source(self, ranges: &[IpRange], is_forwarded: bool, grants: bool) -> rbac::Principal {
-        let identifier = if is_forwarded { Identifier::RemoteIp } else { Identifier::DirectRemoteIp };
-        let in_range = one_client(ranges.iter().map(range).map(identifier).map(principal).collect());
+        let identifier = if is_forwarded {
+            Identifier::RemoteIp
+        } else {
+            Identifier::DirectRemoteIp
+        };
+        let in_range = one_client(
+            ranges
+                .iter()
+                .map(range)
+                .map(identifier)
+                .map(principal)
+                .collect(),
+        );
         if !self.is_sidecar {
             return in_range;
         }
@@ -126,18 +194,28 @@ impl RuleEncoder<'_> {
             let named = header("x-forwarded-for", HeaderMatchSpecifier::PresentMatch(true));
             hidden = all_clients(vec![hidden, not(principal(Identifier::Header(named)))]);
         }
-        if grants { all_clients(vec![in_range, not(hidden)]) } else { one_client(vec![in_range, hidden]) }
+        if grants {
+            all_clients(vec![in_range, not(hidden)])
+        } else {
+            one_client(vec![in_range, hidden])
+        }
     }
 }
 
 /// Requests with an ambiguous path.
 pub(super) fn ambiguous_path() -> rbac::Policy {
-    policy(url_path(regex(AMBIGUOUS_PATH.to_owned())), all_clients(Vec::new()))
+    policy(
+        url_path(regex(AMBIGUOUS_PATH.to_owned())),
+        all_clients(Vec::new()),
+    )
 }
 
 /// `CONNECT` requests. If the server answers 200, Envoy does not read the requests that follow.
 pub(super) fn tunnel() -> rbac::Policy {
-    let method = header(":method", HeaderMatchSpecifier::StringMatch(exact("CONNECT".to_owned())));
+    let method = header(
+        ":method",
+        HeaderMatchSpecifier::StringMatch(exact("CONNECT".to_owned())),
+    );
     policy(Rule::Header(method), all_clients(Vec::new()))
 }
 
@@ -153,11 +231,16 @@ fn split(parts: Vec<Part>) -> (Vec<rbac::Principal>, Vec<rbac::Permission>) {
 }
 
 fn range(IpRange(range): &IpRange) -> CidrRange {
-    CidrRange { address_prefix: range.addr().to_string(), prefix_len: Some(range.prefix_len().into()) }
+    CidrRange {
+        address_prefix: range.addr().to_string(),
+        prefix_len: Some(range.prefix_len().into()),
+    }
 }
 
 fn url_path(path: StringMatcher) -> Rule {
-    Rule::UrlPath(PathMatcher { rule: Some(path_matcher::Rule::Path(path)) })
+    Rule::UrlPath(PathMatcher {
+        rule: Some(path_matcher::Rule::Path(path)),
+    })
 }
 
 fn value(value: &Glob) -> HeaderMatchSpecifier {

@@ -1,7 +1,9 @@
 //! The filter that asks an external service about requests.
 
 use agent_envoy_api::envoy::config::core::v3::http_uri::HttpUpstreamType;
-use agent_envoy_api::envoy::config::core::v3::{ApiVersion, GrpcService, HeaderValue, HttpUri, grpc_service};
+use agent_envoy_api::envoy::config::core::v3::{
+    ApiVersion, GrpcService, HeaderValue, HttpUri, grpc_service,
+};
 use agent_envoy_api::envoy::extensions::filters::http::ext_authz::v3 as ext_authz;
 use agent_envoy_api::envoy::r#type::matcher::v3::{
     ListStringMatcher, StringMatcher, ValueMatcher, value_matcher,
@@ -18,12 +20,24 @@ pub(super) const MARK: &str = "ask_";
 /// `cluster` is the one of its service.
 pub(super) fn filter(authorizer: &Authorizer, cluster: &str) -> ext_authz::ExtAuthz {
     let cluster = cluster.to_owned();
-    let (host, timeout) = (authorizer.service.service.host(), Some(duration(authorizer.timeout)));
+    let (host, timeout) = (
+        authorizer.service.service.host(),
+        Some(duration(authorizer.timeout)),
+    );
     let (services, allowed_headers) = match &authorizer.protocol {
         AuthorizerProtocol::Grpc => {
-            let target = grpc_service::EnvoyGrpc { cluster_name: cluster, authority: host };
+            let target = grpc_service::EnvoyGrpc {
+                cluster_name: cluster,
+                authority: host,
+            };
             let target_specifier = Some(grpc_service::TargetSpecifier::EnvoyGrpc(target));
-            (ext_authz::ext_authz::Services::GrpcService(GrpcService { target_specifier, timeout }), None)
+            (
+                ext_authz::ext_authz::Services::GrpcService(GrpcService {
+                    target_specifier,
+                    timeout,
+                }),
+                None,
+            )
         }
         AuthorizerProtocol::Http(http) => {
             let uri = HttpUri {
@@ -35,7 +49,9 @@ pub(super) fn filter(authorizer: &Authorizer, cluster: &str) -> ext_authz::ExtAu
             (service, headers(&http.request_headers))
         }
     };
-    let marked = ValueMatcher { match_pattern: Some(value_matcher::MatchPattern::PresentMatch(true)) };
+    let marked = ValueMatcher {
+        match_pattern: Some(value_matcher::MatchPattern::PresentMatch(true)),
+    };
     let policy = format!("{MARK}shadow_effective_policy_id");
     ext_authz::ExtAuthz {
         services: Some(services),
@@ -47,19 +63,32 @@ pub(super) fn filter(authorizer: &Authorizer, cluster: &str) -> ext_authz::ExtAu
             pack_as_bytes: body.is_raw,
         }),
         clear_route_cache: authorizer.clears_route_cache,
-        status_on_error: authorizer.status_on_failure.map(|status| HttpStatus { code: status.into() }),
-        filter_enabled_metadata: Some(metadata("envoy.filters.http.rbac", [policy.as_str()], marked)),
+        status_on_error: authorizer.status_on_failure.map(|status| HttpStatus {
+            code: status.into(),
+        }),
+        filter_enabled_metadata: Some(metadata(
+            "envoy.filters.http.rbac",
+            [policy.as_str()],
+            marked,
+        )),
         allowed_headers,
     }
 }
 
 fn http_service(http: &HttpAuthorizer, uri: HttpUri) -> ext_authz::HttpService {
-    let added = http.added_headers.clone().into_iter().map(|(key, value)| HeaderValue { key, value });
+    let added = http
+        .added_headers
+        .clone()
+        .into_iter()
+        .map(|(key, value)| HeaderValue { key, value });
     ext_authz::HttpService {
         server_uri: Some(uri),
         path_prefix: http.path_prefix.clone(),
-        authorization_request: (!http.added_headers.is_empty())
-            .then(|| ext_authz::AuthorizationRequest { headers_to_add: added.collect() }),
+        authorization_request: (!http.added_headers.is_empty()).then(|| {
+            ext_authz::AuthorizationRequest {
+                headers_to_add: added.collect(),
+            }
+        }),
         authorization_response: Some(ext_authz::AuthorizationResponse {
             allowed_upstream_headers: headers(&http.forwarded_headers),
             allowed_client_headers: headers(&http.refusal_headers),
@@ -72,8 +101,15 @@ fn http_service(http: &HttpAuthorizer, uri: HttpUri) -> ext_authz::HttpService {
 fn headers(names: &[String]) -> Option<ListStringMatcher> {
     let name = |name: &String| {
         // `*` alone is no wildcard: it would also copy `content-length`.
-        let pattern = Glob::try_from(name.clone()).ok().filter(|pattern| *pattern != Glob::Any);
-        StringMatcher { ignore_case: true, ..pattern.as_ref().map_or_else(|| exact(name.clone()), glob) }
+        let pattern = Glob::try_from(name.clone())
+            .ok()
+            .filter(|pattern| *pattern != Glob::Any);
+        StringMatcher {
+            ignore_case: true,
+            ..pattern.as_ref().map_or_else(|| exact(name.clone()), glob)
+        }
     };
-    (!names.is_empty()).then(|| ListStringMatcher { patterns: names.iter().map(name).collect() })
+    (!names.is_empty()).then(|| ListStringMatcher {
+        patterns: names.iter().map(name).collect(),
+    })
 }

@@ -27,13 +27,18 @@ pub(crate) const ADDRESS: &str = "isthmus.address";
 pub(crate) const SERVER_NAME: &str = "x-isthmus-server-name";
 
 pub(crate) fn http_filters(uid: &str) -> impl Iterator<Item = HttpFilter> {
-    super::http_filters().map(move |filter| HttpFilter { name: format!("{}/{uid}", filter.name), ..filter })
+    super::http_filters().map(move |filter| HttpFilter {
+        name: format!("{}/{uid}", filter.name),
+        ..filter
+    })
 }
 
 /// Their configurations.
 pub(crate) fn filters(ir: &Ir, policies: &EffectivePolicies, uid: &str) -> ByName {
     let (mut stages, _tcp) = rules::filters(policies, &ir.trust().trust_domain);
-    let rules = stages.iter_mut().flat_map(|stage| stage.rules.iter_mut().chain(&mut stage.shadow_rules));
+    let rules = stages
+        .iter_mut()
+        .flat_map(|stage| stage.rules.iter_mut().chain(&mut stage.shadow_rules));
     for policy in rules.flat_map(|rules| rules.policies.values_mut()) {
         policy.principals.iter_mut().for_each(rewrite_principal);
         policy.permissions.iter_mut().for_each(rewrite_permission);
@@ -44,7 +49,11 @@ pub(crate) fn filters(ir: &Ir, policies: &EffectivePolicies, uid: &str) -> ByNam
 /// The same for the service port with this SNI. They keep the tokens, because the pod validates them again.
 pub(crate) fn routing_filters(ir: &Ir, policies: &EffectivePolicies, server_name: &str) -> ByName {
     let mut policies = policies.clone();
-    for issuer in policies.authentications.iter_mut().flat_map(|(_, policy)| &mut policy.issuers) {
+    for issuer in policies
+        .authentications
+        .iter_mut()
+        .flat_map(|(_, policy)| &mut policy.issuers)
+    {
         issuer.is_forwarded = true;
     }
     let (stages, _tcp) = rules::filters(&policies, &ir.trust().trust_domain);
@@ -68,22 +77,38 @@ fn rewrite_principal(Principal { identifier }: &mut Principal) {
         Some(Identifier::Authenticated(Authenticated { principal_name })) => {
             (PRINCIPAL, principal_name.take().map(Matcher::StringMatch))
         }
-        Some(Identifier::DirectRemoteIp(CidrRange { address_prefix, prefix_len })) => {
-            let ranges =
-                vec![xds::CidrRange { address_prefix: address_prefix.clone(), prefix_len: *prefix_len }];
-            (ADDRESS, Some(Matcher::AddressMatch(AddressMatcher { ranges })))
+        Some(Identifier::DirectRemoteIp(CidrRange {
+            address_prefix,
+            prefix_len,
+        })) => {
+            let ranges = vec![xds::CidrRange {
+                address_prefix: address_prefix.clone(),
+                prefix_len: *prefix_len,
+            }];
+            (
+                ADDRESS,
+                Some(Matcher::AddressMatch(AddressMatcher { ranges })),
+            )
         }
         _ => return,
     };
-    *identifier = Some(Identifier::FilterState(FilterStateMatcher { key: key.to_owned(), matcher }));
+    *identifier = Some(Identifier::FilterState(FilterStateMatcher {
+        key: key.to_owned(),
+        matcher,
+    }));
 }
 
 fn rewrite_permission(Permission { rule }: &mut Permission) {
     match rule {
-        Some(Rule::AndRules(set) | Rule::OrRules(set)) => set.rules.iter_mut().for_each(rewrite_permission),
+        Some(Rule::AndRules(set) | Rule::OrRules(set)) => {
+            set.rules.iter_mut().for_each(rewrite_permission)
+        }
         Some(Rule::NotRule(one)) => rewrite_permission(one),
         Some(Rule::RequestedServerName(name)) => {
-            *rule = Some(Rule::Header(header(SERVER_NAME, HeaderMatchSpecifier::StringMatch(name.clone()))))
+            *rule = Some(Rule::Header(header(
+                SERVER_NAME,
+                HeaderMatchSpecifier::StringMatch(name.clone()),
+            )))
         }
         _ => {}
     }

@@ -12,7 +12,9 @@ use agent_envoy_api::envoy::config::rbac::v3::rbac::Action;
 use agent_envoy_api::envoy::config::rbac::v3::{Permission, Policy, Principal, Rbac};
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config;
 use agent_envoy_api::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use agent_envoy_api::envoy::r#type::matcher::v3::{FilterStateMatcher, StringMatcher, filter_state_matcher};
+use agent_envoy_api::envoy::r#type::matcher::v3::{
+    FilterStateMatcher, StringMatcher, filter_state_matcher,
+};
 use ipnet::IpNet;
 
 use crate::common::filter_state;
@@ -40,11 +42,19 @@ pub(crate) fn gate<'a>(stage: Stage, filters: impl IntoIterator<Item = &'a Rbac>
     }
     let variables = compiler.networks.into_iter().chain(compiler.subexpressions);
     let cluster = filter_state::cluster_value(&format!("%CEL({denied} ? '{REFUSED}' : '')%"));
-    let values =
-        variables.map(|(key, format)| filter_state::string(&key, &format)).chain([cluster]).collect();
+    let values = variables
+        .map(|(key, format)| filter_state::string(&key, &format))
+        .chain([cluster])
+        .collect();
     match stage {
-        Stage::Accept => Config { on_new_connection: values, ..Config::default() },
-        Stage::Handshake => Config { on_downstream_tls_handshake: values, ..Config::default() },
+        Stage::Accept => Config {
+            on_new_connection: values,
+            ..Config::default()
+        },
+        Stage::Handshake => Config {
+            on_downstream_tls_handshake: values,
+            ..Config::default()
+        },
     }
 }
 
@@ -81,33 +91,47 @@ struct Compiler {
 impl Compiler {
     fn denies(&mut self, rules: &Rbac) -> String {
         let denies = rules.action() != Action::Allow;
-        let matches =
-            self.join(Operator::Or, rules.policies.values(), |this, policy| this.policy(policy, denies));
-        if denies { matches } else { format!("!{matches}") }
+        let matches = self.join(Operator::Or, rules.policies.values(), |this, policy| {
+            this.policy(policy, denies)
+        });
+        if denies {
+            matches
+        } else {
+            format!("!{matches}")
+        }
     }
 
     /// `unknown` is the value of a condition that CEL cannot express, here and below.
     fn policy(&mut self, policy: &Policy, unknown: bool) -> String {
-        let requests =
-            self.join(Operator::Or, &policy.permissions, |this, one| this.permission(one, unknown));
-        let clients = self.join(Operator::Or, &policy.principals, |this, one| this.principal(one, unknown));
+        let requests = self.join(Operator::Or, &policy.permissions, |this, one| {
+            this.permission(one, unknown)
+        });
+        let clients = self.join(Operator::Or, &policy.principals, |this, one| {
+            this.principal(one, unknown)
+        });
         self.join(Operator::And, [requests, clients], |_, part| part)
     }
 
     fn principal(&mut self, principal: &Principal, unknown: bool) -> String {
         let nested = |this: &mut Self, one| this.principal(one, unknown);
-        let expression = principal.identifier.as_ref().and_then(|identifier| match identifier {
-            Identifier::Any(_) => Some(true.to_string()),
-            Identifier::AndIds(set) => Some(self.join(Operator::And, &set.ids, nested)),
-            Identifier::OrIds(set) => Some(self.join(Operator::Or, &set.ids, nested)),
-            Identifier::NotId(one) => Some(format!("!{}", self.principal(one, !unknown))),
-            Identifier::Authenticated(peer) => {
-                Some(format!("(has({PEER}) && {})", text(PEER, peer.principal_name.as_ref()?)?))
-            }
-            Identifier::DirectRemoteIp(range) | Identifier::RemoteIp(range) => self.address("REMOTE", range),
-            Identifier::FilterState(state) => filter_state(state),
-            _ => None,
-        });
+        let expression = principal
+            .identifier
+            .as_ref()
+            .and_then(|identifier| match identifier {
+                Identifier::Any(_) => Some(true.to_string()),
+                Identifier::AndIds(set) => Some(self.join(Operator::And, &set.ids, nested)),
+                Identifier::OrIds(set) => Some(self.join(Operator::Or, &set.ids, nested)),
+                Identifier::NotId(one) => Some(format!("!{}", self.principal(one, !unknown))),
+                Identifier::Authenticated(peer) => Some(format!(
+                    "(has({PEER}) && {})",
+                    text(PEER, peer.principal_name.as_ref()?)?
+                )),
+                Identifier::DirectRemoteIp(range) | Identifier::RemoteIp(range) => {
+                    self.address("REMOTE", range)
+                }
+                Identifier::FilterState(state) => filter_state(state),
+                _ => None,
+            });
         expression.unwrap_or_else(|| unknown.to_string())
     }
 
@@ -129,9 +153,14 @@ impl Compiler {
     /// CEL has an address only as text, so a format string applies the mask.
     fn address(&mut self, side: &str, range: &CidrRange) -> Option<String> {
         let length = range.prefix_len?.try_into().ok()?;
-        let network = IpNet::new(range.address_prefix.parse().ok()?, length).ok()?.trunc();
+        let network = IpNet::new(range.address_prefix.parse().ok()?, length)
+            .ok()?
+            .trunc();
         let key = format!("isthmus.{side}/{length}");
-        self.networks.insert(key.clone(), format!("%DOWNSTREAM_{side}_ADDRESS_WITHOUT_PORT({length})%"));
+        self.networks.insert(
+            key.clone(),
+            format!("%DOWNSTREAM_{side}_ADDRESS_WITHOUT_PORT({length})%"),
+        );
         Some(state_equals(&key, &network.to_string()))
     }
 
@@ -150,7 +179,10 @@ impl Compiler {
             }
             if length > MAX_LENGTH {
                 let key = format!("isthmus.gate/{}", self.subexpressions.len());
-                self.subexpressions.push((key.clone(), format!("%CEL({})%", parts.join(operator.symbol()))));
+                self.subexpressions.push((
+                    key.clone(),
+                    format!("%CEL({})%", parts.join(operator.symbol())),
+                ));
                 (parts, length) = (vec![state_equals(&key, "true")], 0);
             }
         }
@@ -175,8 +207,12 @@ fn text(attribute: &str, matcher: &StringMatcher) -> Option<String> {
 }
 
 fn filter_state(FilterStateMatcher { key, matcher }: &FilterStateMatcher) -> Option<String> {
-    let filter_state_matcher::Matcher::StringMatch(matcher) = matcher.as_ref()? else { return None };
-    let MatchPattern::Exact(value) = matcher.match_pattern.as_ref()? else { return None };
+    let filter_state_matcher::Matcher::StringMatch(matcher) = matcher.as_ref()? else {
+        return None;
+    };
+    let MatchPattern::Exact(value) = matcher.match_pattern.as_ref()? else {
+        return None;
+    };
     Some(state_equals(key, value))
 }
 

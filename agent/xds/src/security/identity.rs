@@ -15,7 +15,13 @@ const SCHEME: &str = "spiffe://";
 
 /// The clients with an identity. `own` is the trust domain of the cluster; `grants` says whether they get access.
 pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: bool) -> Principal {
-    let domains = || prefix(if grants { format!("{SCHEME}{own}/") } else { SCHEME.to_owned() });
+    let domains = || {
+        prefix(if grants {
+            format!("{SCHEME}{own}/")
+        } else {
+            SCHEME.to_owned()
+        })
+    };
     let matchers = match identity {
         ClientIdentity::Principal(glob) => match glob.with_domain(own) {
             (Glob::Exact(name), _) => vec![exact(format!("{SCHEME}{name}"))],
@@ -28,7 +34,11 @@ pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: boo
         },
         ClientIdentity::Namespace(glob) => {
             let path = |start: String| {
-                if grants { prefix(format!("{SCHEME}{own}{start}")) } else { contains(start) }
+                if grants {
+                    prefix(format!("{SCHEME}{own}{start}"))
+                } else {
+                    contains(start)
+                }
             };
             match glob {
                 Glob::Exact(name) => vec![path(format!("/ns/{name}/sa/"))],
@@ -39,19 +49,29 @@ pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: boo
         }
         ClientIdentity::Account { namespace, name } => {
             let path = format!("/ns/{namespace}/sa/{name}");
-            vec![if grants { exact(format!("{SCHEME}{own}{path}")) } else { suffix(path) }]
+            vec![if grants {
+                exact(format!("{SCHEME}{own}{path}"))
+            } else {
+                suffix(path)
+            }]
         }
     };
     let mut named: Vec<_> = matchers.into_iter().map(authenticated).collect();
     // In the identities of a namespace `sa`, the segment `ns` also precedes `/sa/`.
-    if matches!(identity, ClientIdentity::Namespace(Glob::Suffix(end)) if "ns".ends_with(end.as_str())) {
+    if matches!(identity, ClientIdentity::Namespace(Glob::Suffix(end)) if "ns".ends_with(end.as_str()))
+    {
         named.push(not(authenticated(contains("/ns/sa/sa/".to_owned()))));
     }
     let named = all_clients(named);
     if grants {
         return named;
     }
-    one_client(vec![named, identity.trust_domain(own).map_or_else(any_gateway, |domain| gateway(&domain))])
+    one_client(vec![
+        named,
+        identity
+            .trust_domain(own)
+            .map_or_else(any_gateway, |domain| gateway(&domain)),
+    ])
 }
 
 /// The east-west gateways of a trust domain.
@@ -70,9 +90,14 @@ pub(crate) fn any_identity() -> Principal {
 
 /// Clients whose connections come from an east-west gateway: all with mTLS, except local workloads.
 pub(super) fn behind_gateway(own: &TrustDomain) -> Principal {
-    all_clients(vec![any_identity(), not(authenticated(prefix(format!("{SCHEME}{own}/ns/"))))])
+    all_clients(vec![
+        any_identity(),
+        not(authenticated(prefix(format!("{SCHEME}{own}/ns/")))),
+    ])
 }
 
 pub(crate) fn authenticated(id: StringMatcher) -> Principal {
-    principal(Identifier::Authenticated(Authenticated { principal_name: Some(id) }))
+    principal(Identifier::Authenticated(Authenticated {
+        principal_name: Some(id),
+    }))
 }

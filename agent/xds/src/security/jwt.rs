@@ -8,8 +8,8 @@ use agent_envoy_api::envoy::config::route::v3::RouteMatch;
 use agent_envoy_api::envoy::config::route::v3::route_match::PathSpecifier;
 use agent_envoy_api::envoy::extensions::filters::http::jwt_authn::v3 as jwt;
 use agent_envoy_api::envoy::r#type::matcher::v3::{
-    ListMatcher, MetadataMatcher, OrMatcher, StringMatcher, ValueMatcher, list_matcher, metadata_matcher,
-    value_matcher,
+    ListMatcher, MetadataMatcher, OrMatcher, StringMatcher, ValueMatcher, list_matcher,
+    metadata_matcher, value_matcher,
 };
 use agent_policy::{Glob, RequestAuthentication, TokenIssuer};
 use jwt::jwt_requirement::RequiresType;
@@ -33,7 +33,11 @@ pub(super) fn filter(
     keys: &BTreeMap<String, Arc<str>>,
 ) -> jwt::JwtAuthentication {
     let issuers = policies.iter().flat_map(|(name, policy)| {
-        policy.issuers.iter().enumerate().map(move |(index, issuer)| (format!("{name}/{index}"), issuer))
+        policy
+            .issuers
+            .iter()
+            .enumerate()
+            .map(move |(index, issuer)| (format!("{name}/{index}"), issuer))
     });
     let issuers: BTreeMap<_, _> = issuers.collect();
     if issuers.is_empty() {
@@ -44,15 +48,26 @@ pub(super) fn filter(
             path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
             ..RouteMatch::default()
         }),
-        requirement_type: Some(requirement_rule::RequirementType::Requires(requirement(&issuers))),
+        requirement_type: Some(requirement_rule::RequirementType::Requires(requirement(
+            &issuers,
+        ))),
     };
-    let providers = issuers.into_iter().map(|(name, issuer)| (name, provider(issuer, keys))).collect();
-    jwt::JwtAuthentication { providers, rules: vec![rule], bypass_cors_preflight: true }
+    let providers = issuers
+        .into_iter()
+        .map(|(name, issuer)| (name, provider(issuer, keys)))
+        .collect();
+    jwt::JwtAuthentication {
+        providers,
+        rules: vec![rule],
+        bypass_cors_preflight: true,
+    }
 }
 
 /// The tokens of all required issuers, and a valid token or none of the others.
 fn requirement(issuers: &BTreeMap<String, &TokenIssuer>) -> jwt::JwtRequirement {
-    let of = |requires_type| jwt::JwtRequirement { requires_type: Some(requires_type) };
+    let of = |requires_type| jwt::JwtRequirement {
+        requires_type: Some(requires_type),
+    };
     let named = |(name, _): (&String, &&TokenIssuer)| of(RequiresType::ProviderName(name.clone()));
     let required = || issuers.iter().filter(|(_, issuer)| issuer.is_required);
     // An issuer that reads the place of a required token would reject that token.
@@ -60,40 +75,59 @@ fn requirement(issuers: &BTreeMap<String, &TokenIssuer>) -> jwt::JwtRequirement 
         let place = (&issuer.headers, &issuer.parameters, &issuer.cookies);
         required().all(|(_, other)| (&other.headers, &other.parameters, &other.cookies) != place)
     };
-    let mut optional: Vec<_> = issuers.iter().filter(|(_, issuer)| is_optional(issuer)).map(named).collect();
+    let mut optional: Vec<_> = issuers
+        .iter()
+        .filter(|(_, issuer)| is_optional(issuer))
+        .map(named)
+        .collect();
     let mut all: Vec<_> = required().map(named).collect();
     if !optional.is_empty() {
         optional.push(of(RequiresType::AllowMissing(())));
         // First, because Envoy can remove the headers for the claims of each issuer that it tries.
-        all.insert(0, of(RequiresType::RequiresAny(jwt::JwtRequirementOrList { requirements: optional })));
+        all.insert(
+            0,
+            of(RequiresType::RequiresAny(jwt::JwtRequirementOrList {
+                requirements: optional,
+            })),
+        );
     }
     match <[_; 1]>::try_from(all) {
         Ok([only]) => only,
-        Err(requirements) => of(RequiresType::RequiresAll(jwt::JwtRequirementAndList { requirements })),
+        Err(requirements) => of(RequiresType::RequiresAll(jwt::JwtRequirementAndList {
+            requirements,
+        })),
     }
 }
 
 fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::JwtProvider {
     let keys = match (&issuer.keys, issuer.url()) {
         (agent_policy::TokenKeys::Inline(keys), _) => keys.clone(),
-        (_, url) => url.and_then(|url| keys.get(&url)).map(ToString::to_string).unwrap_or_default(),
+        (_, url) => url
+            .and_then(|url| keys.get(&url))
+            .map(ToString::to_string)
+            .unwrap_or_default(),
     };
-    let headers = issuer
-        .headers
-        .iter()
-        .map(|header| jwt::JwtHeader { name: header.name.clone(), value_prefix: header.prefix.clone() });
-    let claims = issuer.claim_headers.iter().map(|header| jwt::JwtClaimToHeader {
-        header_name: header.name.clone(),
-        claim_name: header.claim.clone(),
+    let headers = issuer.headers.iter().map(|header| jwt::JwtHeader {
+        name: header.name.clone(),
+        value_prefix: header.prefix.clone(),
     });
+    let claims = issuer
+        .claim_headers
+        .iter()
+        .map(|header| jwt::JwtClaimToHeader {
+            header_name: header.name.clone(),
+            claim_name: header.claim.clone(),
+        });
     let lists = issuer.space_delimited_claims.iter().map(String::as_str);
-    let lists = SPACE_DELIMITED.into_iter().chain(lists.filter(|name| !SPACE_DELIMITED.contains(name)));
+    let lists = SPACE_DELIMITED
+        .into_iter()
+        .chain(lists.filter(|name| !SPACE_DELIMITED.contains(name)));
     jwt::JwtProvider {
         issuer: issuer.issuer.clone(),
         audiences: issuer.audiences.clone(),
-        jwks_source_specifier: Some(jwt_provider::JwksSourceSpecifier::LocalJwks(inline(with_unusable_key(
-            &keys,
-        )))),
+        jwks_source_specifier: Some(jwt_provider::JwksSourceSpecifier::LocalJwks(inline(
+            with_unusable_key(&keys),
+        ))),
         forward: issuer.is_forwarded,
         from_headers: headers.collect(),
         from_params: issuer.parameters.clone(),
@@ -111,7 +145,12 @@ fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::Jwt
 /// Adds a key that verifies no token. Envoy rejects a JWKS without a valid key, and would keep the filter that it had before.
 fn with_unusable_key(jwks: &str) -> String {
     let jwks: Value = serde_json::from_str(jwks).unwrap_or_default();
-    let keys = jwks.get("keys").and_then(Value::as_array).into_iter().flatten().filter(|key| key.is_object());
+    let keys = jwks
+        .get("keys")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .filter(|key| key.is_object());
     // The point of P-256 with x = 5. It was not derived from a private key.
     let unusable = json!({
         "kty": "EC",
@@ -132,7 +171,11 @@ pub(super) fn claim(names: &[String], value: &Glob) -> Identifier {
 pub(super) fn subject(value: &Glob) -> Vec<Identifier> {
     let any = || glob(&Glob::Any);
     let or_any = |text: &str, matcher: fn(String) -> StringMatcher| {
-        if text.is_empty() { any() } else { matcher(text.to_owned()) }
+        if text.is_empty() {
+            any()
+        } else {
+            matcher(text.to_owned())
+        }
     };
     let (text, whole): (&str, _) = match value {
         Glob::Any => ("", Some((any(), any()))),
@@ -165,12 +208,22 @@ fn matching(names: &[String], matcher: StringMatcher) -> Identifier {
 
 /// Matches a claim of a verified token, or one entry of it.
 pub(crate) fn claim_matcher(names: &[String], matcher: StringMatcher) -> MetadataMatcher {
-    let value = |pattern| ValueMatcher { match_pattern: Some(pattern) };
+    let value = |pattern| ValueMatcher {
+        match_pattern: Some(pattern),
+    };
     let text = value(MatchPattern::StringMatch(matcher));
     let one = list_matcher::MatchPattern::OneOf(Box::new(text.clone()));
-    let list = value(MatchPattern::ListMatch(Box::new(ListMatcher { match_pattern: Some(one) })));
-    let either = value(MatchPattern::OrMatch(OrMatcher { value_matchers: vec![text, list] }));
-    metadata(FILTER, std::iter::once(CLAIMS).chain(names.iter().map(String::as_str)), either)
+    let list = value(MatchPattern::ListMatch(Box::new(ListMatcher {
+        match_pattern: Some(one),
+    })));
+    let either = value(MatchPattern::OrMatch(OrMatcher {
+        value_matchers: vec![text, list],
+    }));
+    metadata(
+        FILTER,
+        std::iter::once(CLAIMS).chain(names.iter().map(String::as_str)),
+        either,
+    )
 }
 
 /// A condition on what an earlier filter has found.
@@ -180,7 +233,9 @@ pub(super) fn metadata<'a>(
     value: ValueMatcher,
 ) -> MetadataMatcher {
     let segment = |name: &str| metadata_matcher::PathSegment {
-        segment: Some(metadata_matcher::path_segment::Segment::Key(name.to_owned())),
+        segment: Some(metadata_matcher::path_segment::Segment::Key(
+            name.to_owned(),
+        )),
     };
     MetadataMatcher {
         filter: filter.to_owned(),

@@ -38,9 +38,12 @@ pub(super) fn global_filter(
     client: &str,
     is_strict: bool,
 ) -> Option<GlobalRateLimit> {
-    let is_relevant = |limit: &RequestLimit| limit.scope != LimitScope::Pod && limit.is_strict == is_strict;
+    let is_relevant =
+        |limit: &RequestLimit| limit.scope != LimitScope::Pod && limit.is_strict == is_strict;
     let limits = limits(policies).filter(|(_, limit)| is_relevant(limit));
-    let rate_limits: Vec<_> = limits.map(|(id, limit)| matching(&id, limit, client)).collect();
+    let rate_limits: Vec<_> = limits
+        .map(|(id, limit)| matching(&id, limit, client))
+        .collect();
     (!rate_limits.is_empty()).then(|| GlobalRateLimit {
         domain: "isthmus".to_owned(),
         timeout: Some(duration(TIMEOUT)),
@@ -50,16 +53,23 @@ pub(super) fn global_filter(
             grpc_service: Some(agent()),
             transport_api_version: ApiVersion::V3.into(),
         }),
-        status_on_error: Some(HttpStatus { code: StatusCode::ServiceUnavailable.into() }),
+        status_on_error: Some(HttpStatus {
+            code: StatusCode::ServiceUnavailable.into(),
+        }),
         rate_limits,
     })
 }
 
 /// Limits of the pod alone.
 pub(super) fn filter(policies: &EffectivePolicies, client: &str) -> LocalRateLimit {
-    let limits: Vec<_> = limits(policies).filter(|(_, limit)| limit.scope == LimitScope::Pod).collect();
+    let limits: Vec<_> = limits(policies)
+        .filter(|(_, limit)| limit.scope == LimitScope::Pod)
+        .collect();
     let all = RuntimeFractionalPercent {
-        default_value: Some(FractionalPercent { numerator: 100, ..FractionalPercent::default() }),
+        default_value: Some(FractionalPercent {
+            numerator: 100,
+            ..FractionalPercent::default()
+        }),
     };
     let enabled = (!limits.is_empty()).then_some(all);
     LocalRateLimit {
@@ -68,7 +78,10 @@ pub(super) fn filter(policies: &EffectivePolicies, client: &str) -> LocalRateLim
         filter_enforced: enabled,
         descriptors: limits.iter().map(|(id, limit)| bucket(id, limit)).collect(),
         rate_limited_as_resource_exhausted: true,
-        rate_limits: limits.iter().map(|(id, limit)| matching(id, limit, client)).collect(),
+        rate_limits: limits
+            .iter()
+            .map(|(id, limit)| matching(id, limit, client))
+            .collect(),
         max_dynamic_descriptors: Some(MAX_CLIENTS),
         ..LocalRateLimit::default()
     }
@@ -83,7 +96,10 @@ fn bucket(id: &str, limit: &RequestLimit) -> ratelimit::LocalRateLimitDescriptor
     // An empty value stands for all values, each with a limit of its own.
     let client = limit.is_per_client.then(|| entry("client", ""));
     ratelimit::LocalRateLimitDescriptor {
-        entries: [entry("header_match", id)].into_iter().chain(client).collect(),
+        entries: [entry("header_match", id)]
+            .into_iter()
+            .chain(client)
+            .collect(),
         token_bucket: Some(TokenBucket {
             max_tokens: limit.requests.get(),
             tokens_per_fill: Some(limit.requests.get()),
@@ -95,10 +111,18 @@ fn bucket(id: &str, limit: &RequestLimit) -> ratelimit::LocalRateLimitDescriptor
 /// The entries of a request that the limit applies to.
 fn matching(id: &str, limit: &RequestLimit, client: &str) -> RateLimit {
     let matches = |pattern| HeaderMatchSpecifier::StringMatch(regex(pattern));
-    let methods = limit.methods.iter().map(|method| glob_regex(method, ".")).collect::<Vec<_>>();
+    let methods = limit
+        .methods
+        .iter()
+        .map(|method| glob_regex(method, "."))
+        .collect::<Vec<_>>();
     let paths = limit.paths.iter().map(any_reading).collect::<Vec<_>>();
     let any = |patterns: Vec<String>| {
-        if patterns.is_empty() { ".*".to_owned() } else { format!("(?:{})", patterns.join("|")) }
+        if patterns.is_empty() {
+            ".*".to_owned()
+        } else {
+            format!("(?:{})", patterns.join("|"))
+        }
     };
     let request = HeaderValueMatch {
         descriptor_value: id.to_owned(),
@@ -115,6 +139,14 @@ fn matching(id: &str, limit: &RequestLimit, client: &str) -> RateLimit {
             default_value: "without mTLS".to_owned(),
         })
     });
-    let actions = [ActionSpecifier::HeaderValueMatch(request)].into_iter().chain(client);
-    RateLimit { actions: actions.map(|specifier| Action { action_specifier: Some(specifier) }).collect() }
+    let actions = [ActionSpecifier::HeaderValueMatch(request)]
+        .into_iter()
+        .chain(client);
+    RateLimit {
+        actions: actions
+            .map(|specifier| Action {
+                action_specifier: Some(specifier),
+            })
+            .collect(),
+    }
 }

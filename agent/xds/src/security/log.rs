@@ -30,7 +30,10 @@ use crate::common::messages::agent;
 use crate::common::messages::duration;
 use crate::open_connections::report;
 
-const PERIODIC: [AccessLogType; 2] = [AccessLogType::TcpPeriodic, AccessLogType::DownstreamPeriodic];
+const PERIODIC: [AccessLogType; 2] = [
+    AccessLogType::TcpPeriodic,
+    AccessLogType::DownstreamPeriodic,
+];
 
 /// The fields, with Envoy's variables.
 const FIELDS: [(&str, &str); 10] = [
@@ -83,19 +86,31 @@ pub(super) fn with_tcp_logs(proxy: TcpProxy) -> TcpProxy {
 
 /// Writes one line of JSON for each request or connection that an earlier filter has marked.
 pub(crate) fn audit_log(client: &str) -> accesslog::AccessLog {
-    let marked = ValueMatcher { match_pattern: Some(value_matcher::MatchPattern::BoolMatch(true)) };
+    let marked = ValueMatcher {
+        match_pattern: Some(value_matcher::MatchPattern::BoolMatch(true)),
+    };
     let marked = accesslog::MetadataFilter {
         matcher: Some(metadata("envoy.common", ["access_log_hint"], marked)),
         match_if_key_not_found: Some(false),
     };
-    let filter = both(not_at(&PERIODIC), only(FilterSpecifier::MetadataFilter(marked)));
-    logger("audit", filter, &stdout(json(FIELDS.into_iter().chain([("client", client)]))))
+    let filter = both(
+        not_at(&PERIODIC),
+        only(FilterSpecifier::MetadataFilter(marked)),
+    );
+    logger(
+        "audit",
+        filter,
+        &stdout(json(FIELDS.into_iter().chain([("client", client)]))),
+    )
 }
 
 /// Counts the connections and requests of a filter chain periodically while they are open, by their client.
 fn open_connection_log(is_http: bool) -> accesslog::AccessLog {
     let [scope, name, tag] = report::NAME.map(str::to_owned);
-    let tags = vec![stats::config::Tag { name: tag, value_format: report::format(is_http) }];
+    let tags = vec![stats::config::Tag {
+        name: tag,
+        value_format: report::format(is_http),
+    }];
     let config = stats::Config {
         stats_scope: Some(Scope {
             max_counters: Some(report::MAX_SERIES),

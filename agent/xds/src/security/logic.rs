@@ -5,11 +5,16 @@ use agent_envoy_api::envoy::config::rbac::v3::principal::Identifier;
 use agent_envoy_api::envoy::config::rbac::v3::{self as rbac, Permission, Policy, Principal};
 
 pub(crate) fn policy(request: Rule, client: Principal) -> Policy {
-    Policy { permissions: vec![permission(request)], principals: vec![client] }
+    Policy {
+        permissions: vec![permission(request)],
+        principals: vec![client],
+    }
 }
 
 pub(crate) fn principal(identifier: Identifier) -> Principal {
-    Principal { identifier: Some(identifier) }
+    Principal {
+        identifier: Some(identifier),
+    }
 }
 
 pub(crate) fn permission(rule: Rule) -> Permission {

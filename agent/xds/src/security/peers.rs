@@ -42,7 +42,11 @@ pub(crate) fn client_serial() -> Filter {
 
 /// For connections with mTLS.
 pub(crate) fn network_filters() -> [Filter; 3] {
-    [client_serial(), discovered::<NetworkRbac>(ALLOW), discovered::<NetworkRbac>(DENY)]
+    [
+        client_serial(),
+        discovered::<NetworkRbac>(ALLOW),
+        discovered::<NetworkRbac>(DENY),
+    ]
 }
 
 /// For TCP connections with mTLS.
@@ -58,24 +62,45 @@ pub(crate) fn http_filter() -> HttpFilter {
 /// The configurations of these filters.
 pub(super) fn filters(checks: &ConnectionChecks) -> ResourceSet {
     let (allow, deny) = (allowed(checks), denied(checks));
-    let network = |rules| NetworkRbac { rules, stat_prefix: "inbound.".to_owned(), ..NetworkRbac::default() };
+    let network = |rules| NetworkRbac {
+        rules,
+        stat_prefix: "inbound.".to_owned(),
+        ..NetworkRbac::default()
+    };
     let filters = [
         extension(GATE, &gate(Stage::Handshake, deny.iter().chain([&allow]))),
         extension(ALLOW, &network(Some(allow))),
         extension(DENY, &network(deny.clone())),
-        extension(DENY_REQUESTS, &HttpRbac { rules: deny, ..HttpRbac::default() }),
+        extension(
+            DENY_REQUESTS,
+            &HttpRbac {
+                rules: deny,
+                ..HttpRbac::default()
+            },
+        ),
     ];
-    filters.iter().map(|filter| (filter.name.clone(), Resource::new(filter))).collect()
+    filters
+        .iter()
+        .map(|filter| (filter.name.clone(), Resource::new(filter)))
+        .collect()
 }
 
 /// The rules of a listener that serves one exported port. Without a scope, they deny all clients.
 pub(crate) fn single_export(trust: &Trust, scope: Option<&ExportScope>) -> Rbac {
-    let principals = scope.map(|scope| in_scope(trust, scope)).unwrap_or_default();
-    let mut rules = Rbac { action: Action::Allow.into(), ..Rbac::default() };
+    let principals = scope
+        .map(|scope| in_scope(trust, scope))
+        .unwrap_or_default();
+    let mut rules = Rbac {
+        action: Action::Allow.into(),
+        ..Rbac::default()
+    };
     if !principals.is_empty() {
         rules.policies.insert(
             "scope".to_owned(),
-            Policy { permissions: vec![permission(Rule::Any(true))], principals },
+            Policy {
+                permissions: vec![permission(Rule::Any(true))],
+                principals,
+            },
         );
     }
     rules
@@ -83,39 +108,86 @@ pub(crate) fn single_export(trust: &Trust, scope: Option<&ExportScope>) -> Rbac 
 
 /// Workloads of the local trust domain, and those of clusters in the scope of an export.
 fn allowed(ConnectionChecks { trust, exports, .. }: &ConnectionChecks) -> Rbac {
-    let local =
-        ("local trust domain".to_owned(), policy(Rule::Any(true), not_revoked(trust, &trust.trust_domain)));
-    let exports = exports
-        .iter()
-        .map(|(id, scope)| (id.to_string(), policy(names_export(id), one_client(in_scope(trust, scope)))));
-    Rbac { action: Action::Allow.into(), policies: exports.chain([local]).collect() }
+    let local = (
+        "local trust domain".to_owned(),
+        policy(Rule::Any(true), not_revoked(trust, &trust.trust_domain)),
+    );
+    let exports = exports.iter().map(|(id, scope)| {
+        (
+            id.to_string(),
+            policy(names_export(id), one_client(in_scope(trust, scope))),
+        )
+    });
+    Rbac {
+        action: Action::Allow.into(),
+        policies: exports.chain([local]).collect(),
+    }
 }
 
 /// The rules that also apply to each request of an open connection. `None` if there are none.
-fn denied(ConnectionChecks { trust, exports, mtls_required, .. }: &ConnectionChecks) -> Option<Rbac> {
+fn denied(
+    ConnectionChecks {
+        trust,
+        exports,
+        mtls_required,
+        ..
+    }: &ConnectionChecks,
+) -> Option<Rbac> {
     let mut policies = BTreeMap::new();
     for domain in trust.bundles.keys() {
         if let Some(revoked) = revoked(trust, domain) {
             let clients = all_clients(vec![revoked, of_domain(domain)]);
-            policies.insert(format!("revoked in {domain}"), policy(Rule::Any(true), clients));
+            policies.insert(
+                format!("revoked in {domain}"),
+                policy(Rule::Any(true), clients),
+            );
         }
     }
-    for (id, scope) in exports.iter().filter(|(_, scope)| **scope != ExportScope::All) {
-        policies.insert(id.to_string(), policy(names_export(id), not(one_client(in_scope(trust, scope)))));
+    for (id, scope) in exports
+        .iter()
+        .filter(|(_, scope)| **scope != ExportScope::All)
+    {
+        policies.insert(
+            id.to_string(),
+            policy(names_export(id), not(one_client(in_scope(trust, scope)))),
+        );
     }
     if *mtls_required != PortSet::default() {
-        policies.insert("mTLS required".to_owned(), without_mtls(mtls_required, &trust.trust_domain));
+        policies.insert(
+            "mTLS required".to_owned(),
+            without_mtls(mtls_required, &trust.trust_domain),
+        );
     }
-    if policies.is_empty() { None } else { Some(Rbac { action: Action::Deny.into(), policies }) }
+    if policies.is_empty() {
+        None
+    } else {
+        Some(Rbac {
+            action: Action::Deny.into(),
+            policies,
+        })
+    }
 }
 
 /// Clients without mTLS on these ports. Those of the local east-west gateway sent plaintext to it.
-fn without_mtls(PortSet { by_default, exceptions }: &PortSet, own: &TrustDomain) -> Policy {
+fn without_mtls(
+    PortSet {
+        by_default,
+        exceptions,
+    }: &PortSet,
+    own: &TrustDomain,
+) -> Policy {
     let listed = one_request(
-        exceptions.iter().map(|port| permission(Rule::DestinationPort((*port).into()))).collect(),
+        exceptions
+            .iter()
+            .map(|port| permission(Rule::DestinationPort((*port).into())))
+            .collect(),
     );
     Policy {
-        permissions: vec![if *by_default { permission(Rule::NotRule(Box::new(listed))) } else { listed }],
+        permissions: vec![if *by_default {
+            permission(Rule::NotRule(Box::new(listed)))
+        } else {
+            listed
+        }],
         principals: vec![not(any_identity()), gateway(own.as_str())],
     }
 }
@@ -124,12 +196,18 @@ fn without_mtls(PortSet { by_default, exceptions }: &PortSet, own: &TrustDomain)
 fn names_export(id: &ServicePortId) -> Rule {
     let (start, end) = id.sni_affixes();
     Rule::AndRules(Set {
-        rules: [prefix(start), suffix(end)].map(Rule::RequestedServerName).map(permission).into(),
+        rules: [prefix(start), suffix(end)]
+            .map(Rule::RequestedServerName)
+            .map(permission)
+            .into(),
     })
 }
 
 fn in_scope(trust: &Trust, scope: &ExportScope) -> Vec<Principal> {
-    trust.domains_in(scope).map(|domain| not_revoked(trust, domain)).collect()
+    trust
+        .domains_in(scope)
+        .map(|domain| not_revoked(trust, domain))
+        .collect()
 }
 
 fn of_domain(domain: &TrustDomain) -> Principal {
@@ -137,7 +215,12 @@ fn of_domain(domain: &TrustDomain) -> Principal {
 }
 
 fn not_revoked(trust: &Trust, domain: &TrustDomain) -> Principal {
-    all_clients([of_domain(domain)].into_iter().chain(revoked(trust, domain).map(not)).collect())
+    all_clients(
+        [of_domain(domain)]
+            .into_iter()
+            .chain(revoked(trust, domain).map(not))
+            .collect(),
+    )
 }
 
 /// `None` if the trust domain has no revocations.
@@ -146,9 +229,15 @@ fn revoked(trust: &Trust, domain: &TrustDomain) -> Option<Principal> {
         Revoked::Identity(id) => authenticated(exact(id.to_string())),
         Revoked::Certificate(serial) => principal(Identifier::FilterState(FilterStateMatcher {
             key: CLIENT_SERIAL.to_owned(),
-            matcher: Some(filter_state_matcher::Matcher::StringMatch(exact(serial.to_string()))),
+            matcher: Some(filter_state_matcher::Matcher::StringMatch(exact(
+                serial.to_string(),
+            ))),
         })),
     });
     let clients: Vec<_> = clients.collect();
-    if clients.is_empty() { None } else { Some(one_client(clients)) }
+    if clients.is_empty() {
+        None
+    } else {
+        Some(one_client(clients))
+    }
 }

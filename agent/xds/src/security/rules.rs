@@ -11,8 +11,17 @@ use super::condition::{RbacProtocol, RuleEncoder, ambiguous_path, tunnel};
 use super::ext_authz;
 
 /// The filters for HTTP and for other connections: audit, deny, allow, and allow by shared policies. `own` is the local trust domain.
-pub(super) fn filters(policies: &EffectivePolicies, own: &TrustDomain) -> ([HttpFilter; 4], [TcpFilter; 4]) {
-    let stages = |Authorization { audit, custom, deny, allow: [local, shared] }: &Authorization, protocol| {
+pub(super) fn filters(
+    policies: &EffectivePolicies,
+    own: &TrustDomain,
+) -> ([HttpFilter; 4], [TcpFilter; 4]) {
+    let stages = |Authorization {
+                      audit,
+                      custom,
+                      deny,
+                      allow: [local, shared],
+                  }: &Authorization,
+                  protocol| {
         let rbac = |rules: &Option<Vec<NamedRule>>, action: Action| {
             let encoder = RuleEncoder {
                 own,
@@ -21,8 +30,14 @@ pub(super) fn filters(policies: &EffectivePolicies, own: &TrustDomain) -> ([Http
                 is_sidecar: !policies.is_ingress,
                 semantics: policies.settings.semantics,
             };
-            let rules = rules.as_ref()?.iter().map(|named| (named.id.clone(), encoder.rule(&named.rule)));
-            Some(Rbac { action: action.into(), policies: rules.collect() })
+            let rules = rules
+                .as_ref()?
+                .iter()
+                .map(|named| (named.id.clone(), encoder.rule(&named.rule)));
+            Some(Rbac {
+                action: action.into(),
+                policies: rules.collect(),
+            })
         };
         let stage = |set: &RuleSet, action| HttpFilter {
             rules: rbac(&set.enforced, action),
@@ -35,22 +50,37 @@ pub(super) fn filters(policies: &EffectivePolicies, own: &TrustDomain) -> ([Http
             shadow_rules: rbac(&custom.enforced, Action::Deny),
             shadow_rules_stat_prefix: ext_authz::MARK.to_owned(),
         };
-        [marks, stage(deny, Action::Deny), stage(local, Action::Allow), stage(shared, Action::Allow)]
+        [
+            marks,
+            stage(deny, Action::Deny),
+            stage(local, Action::Allow),
+            stage(shared, Action::Allow),
+        ]
     };
     let mut http = stages(&policies.http, RbacProtocol::Http);
     let [_, deny, ..] = &mut http;
     for (is_denied, name, rule) in [
         (policies.denies_tunnels, "tunnel", tunnel()),
-        (policies.denies_ambiguous_paths, "ambiguous path", ambiguous_path()),
+        (
+            policies.denies_ambiguous_paths,
+            "ambiguous path",
+            ambiguous_path(),
+        ),
     ] {
         if is_denied {
-            let rules =
-                deny.rules.get_or_insert_with(|| Rbac { action: Action::Deny.into(), ..Rbac::default() });
+            let rules = deny.rules.get_or_insert_with(|| Rbac {
+                action: Action::Deny.into(),
+                ..Rbac::default()
+            });
             rules.policies.insert(name.to_owned(), rule);
         }
     }
     let tcp = stages(&policies.tcp, RbacProtocol::Tcp).map(
-        |HttpFilter { rules, shadow_rules, shadow_rules_stat_prefix }| TcpFilter {
+        |HttpFilter {
+             rules,
+             shadow_rules,
+             shadow_rules_stat_prefix,
+         }| TcpFilter {
             rules,
             shadow_rules,
             shadow_rules_stat_prefix,

@@ -6,10 +6,25 @@ use super::condition::{RbacProtocol, RuleEncoder};
 
 fn rule(grants: bool, protocol: RbacProtocol, attribute: Attribute, is_negated: bool) -> String {
     let own = "east.lab".parse().unwrap();
-    let rule =
-        AuthorizationRule { when: vec![Condition { attribute, is_negated }], ..AuthorizationRule::default() };
+    let rule = AuthorizationRule {
+        when: vec![Condition {
+            attribute,
+            is_negated,
+        }],
+        ..AuthorizationRule::default()
+    };
     let semantics = Semantics::default();
-    format!("{:?}", RuleEncoder { own: &own, grants, protocol, is_sidecar: false, semantics }.rule(&rule))
+    format!(
+        "{:?}",
+        RuleEncoder {
+            own: &own,
+            grants,
+            protocol,
+            is_sidecar: false,
+            semantics
+        }
+        .rule(&rule)
+    )
 }
 
 #[test]
@@ -19,7 +34,10 @@ fn wildcards_never_grant_access_to_other_trust_domains() {
         ClientIdentity::Principal(any("*")),
         ClientIdentity::Principal(any("*/ns/shop/sa/web")),
         ClientIdentity::Namespace(any("shop")),
-        ClientIdentity::Account { namespace: "shop".to_owned(), name: "web".to_owned() },
+        ClientIdentity::Account {
+            namespace: "shop".to_owned(),
+            name: "web".to_owned(),
+        },
     ];
     for identity in identities {
         let names_own = |grants, is_negated| {
@@ -39,15 +57,29 @@ fn wildcards_never_grant_access_to_other_trust_domains() {
 #[test]
 fn conditions_that_no_client_can_meet_are_valid_for_envoy() {
     let without_slash = Glob::Exact("issuer".to_owned());
-    for attribute in [Attribute::Identity(Vec::new()), Attribute::TokenSubject(vec![without_slash])] {
+    for attribute in [
+        Attribute::Identity(Vec::new()),
+        Attribute::TokenSubject(vec![without_slash]),
+    ] {
         let rule = rule(true, RbacProtocol::Http, attribute, false);
-        assert!(rule.contains("NotId") && !rule.contains("ids: []"), "{rule}");
+        assert!(
+            rule.contains("NotId") && !rule.contains("ids: []"),
+            "{rule}"
+        );
     }
 }
 
 #[test]
 fn suffix_never_matches_the_subject_of_a_certificate() {
     let identity = ClientIdentity::Principal(Glob::Suffix("east:".to_owned()));
-    let rule = rule(true, RbacProtocol::Http, Attribute::Identity(vec![identity]), false);
-    assert!(!rule.contains("east:") && rule.contains(r#"Exact("spiffe://")"#), "{rule}");
+    let rule = rule(
+        true,
+        RbacProtocol::Http,
+        Attribute::Identity(vec![identity]),
+        false,
+    );
+    assert!(
+        !rule.contains("east:") && rule.contains(r#"Exact("spiffe://")"#),
+        "{rule}"
+    );
 }

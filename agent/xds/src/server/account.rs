@@ -30,12 +30,20 @@ impl ProxyAccount {
 
     /// The id of its node, `namespace/pod`. The name that Envoy sends counts only if the token names no pod.
     pub(crate) fn node_id(&self, claimed: &str) -> String {
-        format!("{}/{}", self.namespace, self.pod.as_deref().unwrap_or(claimed))
+        format!(
+            "{}/{}",
+            self.namespace,
+            self.pod.as_deref().unwrap_or(claimed)
+        )
     }
 }
 
 impl fmt::Debug for ProxyAccount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ProxyAccount({}/{})", self.namespace, self.service_account)
+        write!(
+            f,
+            "ProxyAccount({}/{})",
+            self.namespace, self.service_account
+        )
     }
 }

@@ -25,9 +25,16 @@ pub(crate) struct Subject {
 
 impl Subject {
     pub(crate) fn new(ir: &Ir, node: &NodeInfo) -> Self {
-        let workload = if node.has_telemetry { node.proxy(ir).info() } else { None };
+        let workload = if node.has_telemetry {
+            node.proxy(ir).info()
+        } else {
+            None
+        };
         let description = workload.map(|workload| workload.description(&ir.trust().cluster));
-        Self { trust_domain: ir.trust().trust_domain.clone(), description }
+        Self {
+            trust_domain: ir.trust().trust_domain.clone(),
+            description,
+        }
     }
 }
 
@@ -45,9 +52,14 @@ pub(crate) struct Credential {
 impl Credential {
     /// Issues a certificate for the service account of the node.
     pub(crate) fn issue(issuer: &dyn CertificateIssuer, node: &NodeInfo, subject: Subject) -> Self {
-        let mut credential =
-            Self { secrets: ResourceSet::default(), renewal: None, subject, ca_id: issuer.ca_id() };
-        let (Some(namespace), Some(account)) = (&node.meta.namespace, &node.meta.service_account) else {
+        let mut credential = Self {
+            secrets: ResourceSet::default(),
+            renewal: None,
+            subject,
+            ca_id: issuer.ca_id(),
+        };
+        let (Some(namespace), Some(account)) = (&node.meta.namespace, &node.meta.service_account)
+        else {
             return credential;
         };
         let id = match SpiffeId::workload(&credential.subject.trust_domain, namespace, account) {
@@ -60,10 +72,14 @@ impl Credential {
         let mut renew_in = RETRY_DELAY;
         match issuer.issue_described_identity(&id, credential.subject.description.as_deref()) {
             Ok(identity) => {
-                renew_in = identity.renew_at().duration_since(SystemTime::now()).unwrap_or(renew_in);
+                renew_in = identity
+                    .renew_at()
+                    .duration_since(SystemTime::now())
+                    .unwrap_or(renew_in);
                 let secrets = secret::certificates(&identity).into_iter();
-                credential.secrets =
-                    secrets.map(|secret| (secret.name.clone(), Resource::new(&secret))).collect();
+                credential.secrets = secrets
+                    .map(|secret| (secret.name.clone(), Resource::new(&secret)))
+                    .collect();
             }
             Err(error) => {
                 let error = &error as &dyn std::error::Error;
@@ -80,7 +96,12 @@ impl Credential {
     }
 
     /// Issues the next certificate. If that fails, the old one stays in use, unless the trust domain changed.
-    pub(crate) fn renew(&mut self, issuer: &dyn CertificateIssuer, node: &NodeInfo, subject: Subject) {
+    pub(crate) fn renew(
+        &mut self,
+        issuer: &dyn CertificateIssuer,
+        node: &NodeInfo,
+        subject: Subject,
+    ) {
         let is_same_domain = self.subject.trust_domain == subject.trust_domain;
         let previous = std::mem::replace(self, Self::issue(issuer, node, subject));
         if self.secrets.is_empty() && is_same_domain {

@@ -34,7 +34,12 @@ pub(super) struct Envoy {
 }
 
 impl Envoy {
-    pub(super) fn new(server: &XdsServer, ir: &Ir, node: NodeInfo, account: Option<&ProxyAccount>) -> Self {
+    pub(super) fn new(
+        server: &XdsServer,
+        ir: &Ir,
+        node: NodeInfo,
+        account: Option<&ProxyAccount>,
+    ) -> Self {
         let used = match account {
             Some(account) if !node.meta.gateway => {
                 let workload = format!("{}/{}", account.namespace, account.service_account);
@@ -71,7 +76,12 @@ impl Envoy {
     }
 
     /// Remembers the services that a request names. Addresses of pods change too often.
-    pub(super) fn record_used(&self, server: &XdsServer, clusters: &Resources, requested: &[String]) {
+    pub(super) fn record_used(
+        &self,
+        server: &XdsServer,
+        clusters: &Resources,
+        requested: &[String],
+    ) {
         let is_service = |name: &&String| {
             clusters.shared_set().contains_key(*name)
                 || (clusters.get(name).is_some() && name.parse::<SocketAddr>().is_err())
@@ -79,7 +89,14 @@ impl Envoy {
         if let Some((workload, _)) = &self.used
             && !requested.is_empty()
         {
-            server.used.record(workload, &requested.iter().filter(is_service).cloned().collect::<Vec<_>>());
+            server.used.record(
+                workload,
+                &requested
+                    .iter()
+                    .filter(is_service)
+                    .cloned()
+                    .collect::<Vec<_>>(),
+            );
         }
     }
 
@@ -88,26 +105,41 @@ impl Envoy {
         let mut snapshot = server.encoder().encode(ir, &mut self.state);
         snapshot.add(ResourceType::Secret, self.credential.secrets.clone());
         if let Some((_, names)) = &mut self.used {
-            snapshot.resources_mut(ResourceType::Cluster).preload(Arc::clone(&names.borrow_and_update()));
+            snapshot
+                .resources_mut(ResourceType::Cluster)
+                .preload(Arc::clone(&names.borrow_and_update()));
         }
         if ir.has_mesh {
             self.enforce_checks(ir, &mut snapshot);
             self.state.customize(ir, &mut snapshot);
-            self.connections.generations.apply(snapshot.resources_mut(ResourceType::Listener));
+            self.connections
+                .generations
+                .apply(snapshot.resources_mut(ResourceType::Listener));
         }
         snapshot
     }
 
     fn enforce_checks(&mut self, ir: &Ir, snapshot: &mut Snapshot) {
-        let (proxy, filters) = (self.state.node.proxy(ir), snapshot.resources(ResourceType::Extension));
+        let (proxy, filters) = (
+            self.state.node.proxy(ir),
+            snapshot.resources(ResourceType::Extension),
+        );
         // The other filters of an ingress gateway only select backends.
-        let rules = if has_peer_filters(proxy.role) { filters.version() } else { filters.shared_version() };
+        let rules = if has_peer_filters(proxy.role) {
+            filters.version()
+        } else {
+            filters.shared_version()
+        };
         let checks = LazyCell::new(|| proxy.checks());
         self.connections.check(rules, |open| {
             if matches!(proxy.role, Role::Sidecar(_)) || open.is_at_mesh_server() {
                 checks.denies_open_connection(open.call())
             } else {
-                checks.policies.decide(&checks.trust.trust_domain, open.call()).verdict == Verdict::Denied
+                checks
+                    .policies
+                    .decide(&checks.trust.trust_domain, open.call())
+                    .verdict
+                    == Verdict::Denied
             }
         });
         if self.filters != filters.shared_version() {
@@ -115,7 +147,9 @@ impl Envoy {
         }
         if self.is_fail_closed() {
             let replacement = deny_all(ir, proxy.role, &self.rejected_filters);
-            snapshot.resources_mut(ResourceType::Extension).offer(replacement);
+            snapshot
+                .resources_mut(ResourceType::Extension)
+                .offer(replacement);
         }
     }
 }

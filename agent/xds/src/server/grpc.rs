@@ -41,28 +41,43 @@ pub struct AdsService {
 impl AdsService {
     /// A larger request ends its stream.
     pub fn new(server: XdsServer, max_request_bytes: usize) -> Self {
-        Self { server, max_request_bytes, recent: RecentLists::default() }
+        Self {
+            server,
+            max_request_bytes,
+            recent: RecentLists::default(),
+        }
     }
 
     fn stream<S: Session>(&self, request: Request<Body>) -> Response<Body> {
         let (workload, recent) = (request.extensions().get().cloned(), self.recent.clone());
         let requests = Requests::new(request.into_body(), self.max_request_bytes);
         // The first trailers end the body.
-        let responses = self.server.serve::<S>(workload, requests).chain(stream::iter([Err(Status::ok(""))]));
+        let responses = self
+            .server
+            .serve::<S>(workload, requests)
+            .chain(stream::iter([Err(Status::ok(""))]));
         let frames = responses.flat_map(move |response| {
             let frames = match response {
-                Ok(mut response) => {
-                    recent.frames(&S::take_resources(&mut response), &response).into_iter().map(Ok).collect()
-                }
+                Ok(mut response) => recent
+                    .frames(&S::take_resources(&mut response), &response)
+                    .into_iter()
+                    .map(Ok)
+                    .collect(),
                 Err(status) => {
                     let mut trailers = HeaderMap::new();
-                    vec![status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))]
+                    vec![
+                        status
+                            .add_header(&mut trailers)
+                            .map(|()| Frame::trailers(trailers)),
+                    ]
                 }
             };
             stream::iter(frames)
         });
         let mut response = Response::new(Body::new(StreamBody::new(frames)));
-        response.headers_mut().insert(header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+        response
+            .headers_mut()
+            .insert(header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
         response
     }
 }
@@ -81,7 +96,10 @@ impl RecentLists {
             return vec![Frame::data([start, resources].concat().into())];
         }
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = recent.iter().position(|list| *list == resources).and_then(|index| recent.remove(index));
+        let known = recent
+            .iter()
+            .position(|list| *list == resources)
+            .and_then(|index| recent.remove(index));
         let resources = known.unwrap_or_else(|| resources.into());
         recent.push_front(resources.clone());
         recent.truncate(MAX_SHARED);

@@ -45,7 +45,11 @@ impl<S: Session> OpenStream<S> {
     ) -> Self {
         envoy.observe::<S>(&request);
         let snapshot = Arc::new(envoy.snapshot(server, &current.ir));
-        envoy.record_used(server, snapshot.resources(ResourceType::Cluster), S::requested_clusters(&request));
+        envoy.record_used(
+            server,
+            snapshot.resources(ResourceType::Cluster),
+            S::requested_clusters(&request),
+        );
         let mut session = S::new(Arc::clone(&snapshot));
         let outcome = session.on_request(request);
         let mut open = Self {
@@ -68,20 +72,31 @@ impl<S: Session> OpenStream<S> {
     /// Updates the session to the current configuration. It also issues a new certificate if `renew` is set, or if the
     /// CA or the subject changed.
     pub(super) fn update(&mut self, server: &XdsServer, renew: bool) {
-        let Some(current) = self.feed.borrow_and_update().clone() else { return };
+        let Some(current) = self.feed.borrow_and_update().clone() else {
+            return;
+        };
         let subject = Subject::new(&current.ir, &self.envoy.state.node);
         if renew || !self.envoy.credential.is_current(&*server.issuer, &subject) {
-            self.envoy.credential.renew(&*server.issuer, &self.envoy.state.node, subject);
+            self.envoy
+                .credential
+                .renew(&*server.issuer, &self.envoy.state.node, subject);
         }
         self.snapshot = Arc::new(self.envoy.snapshot(server, &current.ir));
         // A renewed certificate alone is no configuration change.
-        let is_new_config = std::mem::replace(&mut self.version, current.version) != current.version;
+        let is_new_config =
+            std::mem::replace(&mut self.version, current.version) != current.version;
         self.sequence = current.sequence;
         let responses = self.session.on_snapshot(Arc::clone(&self.snapshot));
         if is_new_config && !responses.is_empty() {
             self.pending_since.get_or_insert(current.changed_at);
         }
-        self.handle_outcome(server, Outcome { responses, acknowledgement: None });
+        self.handle_outcome(
+            server,
+            Outcome {
+                responses,
+                acknowledgement: None,
+            },
+        );
     }
 
     /// Queues responses, and records what Envoy acknowledged.
@@ -92,32 +107,60 @@ impl<S: Session> OpenStream<S> {
         }
         if let Some(Acknowledgement::Nack { kind, error }) = &outcome.acknowledgement {
             let node = &self.envoy.state.node.id;
-            tracing::warn!(node, kind = kind.short_name(), error, "Envoy rejected xDS resources");
+            tracing::warn!(
+                node,
+                kind = kind.short_name(),
+                error,
+                "Envoy rejected xDS resources"
+            );
         }
-        let for_listeners = outcome.acknowledgement.as_ref().filter(|it| it.kind() == ResourceType::Listener);
-        let has_new_listeners = for_listeners
-            .is_some_and(|it| self.envoy.state.acknowledge_listeners(it, self.session.accepts_listeners()));
+        let for_listeners = outcome
+            .acknowledgement
+            .as_ref()
+            .filter(|it| it.kind() == ResourceType::Listener);
+        let has_new_listeners = for_listeners.is_some_and(|it| {
+            self.envoy
+                .state
+                .acknowledge_listeners(it, self.session.accepts_listeners())
+        });
         let is_fail_closed = self.envoy.is_fail_closed();
-        let is_applied =
-            self.queue.is_empty() && self.session.is_accepted() && !is_fail_closed && !has_new_listeners;
+        let is_applied = self.queue.is_empty()
+            && self.session.is_accepted()
+            && !is_fail_closed
+            && !has_new_listeners;
         if is_applied && let Some(since) = self.pending_since.take() {
             server.metrics.record_applied(since.elapsed());
         }
         // The status keeps the error while Envoy runs with the replacement.
         let is_for_replacement = match outcome.acknowledgement {
-            Some(Acknowledgement::Ack { kind: ResourceType::Extension, .. }) => is_fail_closed,
-            Some(Acknowledgement::Ack { kind: ResourceType::Listener, .. }) => {
-                self.envoy.state.has_rejected_part()
-            }
+            Some(Acknowledgement::Ack {
+                kind: ResourceType::Extension,
+                ..
+            }) => is_fail_closed,
+            Some(Acknowledgement::Ack {
+                kind: ResourceType::Listener,
+                ..
+            }) => self.envoy.state.has_rejected_part(),
             _ => false,
         };
-        let rejected_checks = if is_fail_closed { BTreeSet::new() } else { self.rejected_checks() };
+        let rejected_checks = if is_fail_closed {
+            BTreeSet::new()
+        } else {
+            self.rejected_checks()
+        };
         self.report_rejections(!rejected_checks.is_empty());
         let progress = Progress {
             applied: is_applied.then_some(self.sequence),
             trusted: self.has_trust().then_some(self.sequence),
         };
-        self.status.record(if is_for_replacement { None } else { outcome.acknowledgement }, progress);
+        self.status.record(
+            if is_for_replacement {
+                None
+            } else {
+                outcome.acknowledgement
+            },
+            progress,
+        );
         if !rejected_checks.is_empty() {
             tracing::error!(
                 node = self.envoy.state.node.id,
@@ -131,16 +174,23 @@ impl<S: Session> OpenStream<S> {
     }
 
     fn rejected_checks(&self) -> BTreeSet<String> {
-        let rejected = self.session.rejected(ResourceType::Extension).into_iter().flatten();
+        let rejected = self
+            .session
+            .rejected(ResourceType::Extension)
+            .into_iter()
+            .flatten();
         rejected.filter(|name| is_check(name)).cloned().collect()
     }
 
     /// Whether Envoy has accepted the trust bundles and its own certificate.
     fn has_trust(&self) -> bool {
         let bundles = self.snapshot.resources(ResourceType::Secret).shared_set();
-        let is_trust =
-            |name: &String| bundles.contains_key(name) || self.envoy.credential.secrets.contains_key(name);
-        self.session.rejected(ResourceType::Secret).is_some_and(|names| !names.iter().any(is_trust))
+        let is_trust = |name: &String| {
+            bundles.contains_key(name) || self.envoy.credential.secrets.contains_key(name)
+        };
+        self.session
+            .rejected(ResourceType::Secret)
+            .is_some_and(|names| !names.iter().any(is_trust))
     }
 
     /// With `is_urgent`, it does not wait for the end of a search: the replacement of filters is about to erase their errors.
@@ -159,14 +209,21 @@ impl<S: Session> OpenStream<S> {
         {
             let node = &self.envoy.state.node;
             let messages = rejection::explain(node.proxy(&ir), &node.id, &current);
-            let of_source = messages.iter().next().map(|(source, message)| format!("{source}: {message}"));
-            self.status.set_rejection(of_source.or_else(|| Some(format!("Envoy {}", current.first()?))));
+            let of_source = messages
+                .iter()
+                .next()
+                .map(|(source, message)| format!("{source}: {message}"));
+            self.status
+                .set_rejection(of_source.or_else(|| Some(format!("Envoy {}", current.first()?))));
             self.reporter.set(messages);
             self.rejections = current;
         }
     }
 
     fn ir(&self) -> Option<Arc<Ir>> {
-        self.feed.borrow().as_ref().map(|current| Arc::clone(&current.ir))
+        self.feed
+            .borrow()
+            .as_ref()
+            .map(|current| Arc::clone(&current.ir))
     }
 }

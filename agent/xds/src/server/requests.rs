@@ -21,12 +21,19 @@ pub(super) struct Requests {
 impl Requests {
     /// A request with more than `max_bytes` ends the stream.
     pub(super) fn new(body: Body, max_bytes: usize) -> Self {
-        Self { body, max_bytes, received: Vec::new() }
+        Self {
+            body,
+            max_bytes,
+            received: Vec::new(),
+        }
     }
 
     /// `None` if Envoy has closed the stream, or has sent an invalid request. Cancel-safe.
     pub(super) async fn next<R: Message + Default>(&mut self) -> Option<R> {
-        self.read().await.inspect_err(|status| tracing::debug!(%status, "xDS stream ended")).ok()
+        self.read()
+            .await
+            .inspect_err(|status| tracing::debug!(%status, "xDS stream ended"))
+            .ok()
     }
 
     async fn read<R: Message + Default>(&mut self) -> Result<R, Status> {
@@ -36,17 +43,22 @@ impl Requests {
             {
                 let length = u32::from_be_bytes(*length) as usize;
                 if *compression != 0 || length > self.max_bytes {
-                    return Err(Status::invalid_argument("the request is compressed or too large"));
+                    return Err(Status::invalid_argument(
+                        "the request is compressed or too large",
+                    ));
                 }
                 if let Some((message, rest)) = rest.split_at_checked(length) {
-                    let request =
-                        R::decode(message).map_err(|error| Status::invalid_argument(error.to_string()));
+                    let request = R::decode(message)
+                        .map_err(|error| Status::invalid_argument(error.to_string()));
                     self.received = rest.to_vec();
                     return request;
                 }
             }
-            let frame =
-                self.body.frame().await.ok_or_else(|| Status::cancelled("Envoy closed the stream"))??;
+            let frame = self
+                .body
+                .frame()
+                .await
+                .ok_or_else(|| Status::cancelled("Envoy closed the stream"))??;
             if let Some(data) = frame.data_ref() {
                 self.received.extend_from_slice(data);
             }
@@ -62,9 +74,11 @@ mod tests {
     use super::*;
 
     async fn read_all(bytes: &'static [u8], frame_bytes: usize) -> Vec<String> {
-        let frames =
-            bytes.chunks(frame_bytes).map(|chunk| Ok::<_, Status>(Frame::data(bytes::Bytes::from(chunk))));
-        let mut requests = Requests::new(Body::new(StreamBody::new(futures::stream::iter(frames))), 4);
+        let frames = bytes
+            .chunks(frame_bytes)
+            .map(|chunk| Ok::<_, Status>(Frame::data(bytes::Bytes::from(chunk))));
+        let mut requests =
+            Requests::new(Body::new(StreamBody::new(futures::stream::iter(frames))), 4);
         let mut all = Vec::new();
         while let Some(request) = requests.next().await {
             all.push(request);
@@ -76,7 +90,11 @@ mod tests {
     async fn requests_do_not_depend_on_the_size_of_frames() {
         for frame_bytes in 1..24 {
             assert_eq!(
-                read_all(b"\0\0\0\0\x04\n\x02ab\0\0\0\0\0\0\0\0\0\x03\n\x01c", frame_bytes).await,
+                read_all(
+                    b"\0\0\0\0\x04\n\x02ab\0\0\0\0\0\0\0\0\0\x03\n\x01c",
+                    frame_bytes
+                )
+                .await,
                 ["ab", "", "c"]
             );
         }
@@ -84,7 +102,11 @@ mod tests {
 
     #[tokio::test]
     async fn large_compressed_or_truncated_request_ends_the_stream() {
-        for bytes in [&b"\0\0\0\0\x05\n\x03abc"[..], b"\x01\0\0\0\0", b"\0\0\0\0\x03\n"] {
+        for bytes in [
+            &b"\0\0\0\0\x05\n\x03abc"[..],
+            b"\x01\0\0\0\0",
+            b"\0\0\0\0\x03\n",
+        ] {
             assert!(read_all(bytes, 64).await.is_empty());
         }
     }

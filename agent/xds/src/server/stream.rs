@@ -110,7 +110,9 @@ impl XdsServer {
             Some(account) => account.revoked.clone().left_future(),
             None => std::future::pending().right_future(),
         };
-        let slot = self.streams.admit(account.as_ref().map(|account| account.namespace.clone()));
+        let slot = self
+            .streams
+            .admit(account.as_ref().map(|account| account.namespace.clone()));
         let busy = slot.as_ref().map(|slot| slot.activity().begin());
         let evicted = async move {
             let _busy = busy;
@@ -119,7 +121,12 @@ impl XdsServer {
                 None => tracing::warn!("xDS stream rejected: its namespace has too many"),
             }
         };
-        let stream = AdsStream { server: self.clone(), account, requests, state: StreamState::<S>::New };
+        let stream = AdsStream {
+            server: self.clone(),
+            account,
+            requests,
+            state: StreamState::<S>::New,
+        };
         stream::unfold(Box::new(stream), AdsStream::next)
             .take_until(stopped)
             .take_until(revoked)
@@ -137,7 +144,10 @@ impl XdsServer {
             Err(error) => {
                 let error = &error as &dyn std::error::Error;
                 tracing::warn!(error, "xDS stream rejected: invalid node");
-                let source = error.source().map(|source| format!(": {source}")).unwrap_or_default();
+                let source = error
+                    .source()
+                    .map(|source| format!(": {source}"))
+                    .unwrap_or_default();
                 return Some(Err(Status::invalid_argument(format!("{error}{source}"))));
             }
         };
@@ -145,7 +155,9 @@ impl XdsServer {
             account.apply_to(&mut node);
         }
         let Some(status) = self.status.add_stream(&node.id, node.version.clone()) else {
-            return Some(Err(Status::resource_exhausted("too many Envoys are connected to this agent")));
+            return Some(Err(Status::resource_exhausted(
+                "too many Envoys are connected to this agent",
+            )));
         };
         let mut feed = match &self.mesh {
             Some(mesh) if node.meta.pod_ips.is_some() || self.includes_standalone => mesh.clone(),
@@ -153,15 +165,20 @@ impl XdsServer {
         };
         // An incomplete response would delete resources that Envoy is using.
         let is_complete = |current: &Option<PublishedIr>| {
-            current.as_ref().is_some_and(|it| node.proxy(&it.ir).has_secrets())
+            current
+                .as_ref()
+                .is_some_and(|it| node.proxy(&it.ir).has_secrets())
         };
         feed.wait_for(Option::is_some).await.ok()?;
-        if let Ok(Err(_)) = tokio::time::timeout(SECRETS_TIMEOUT, feed.wait_for(is_complete)).await {
+        if let Ok(Err(_)) = tokio::time::timeout(SECRETS_TIMEOUT, feed.wait_for(is_complete)).await
+        {
             return None;
         }
         let current = feed.borrow_and_update().clone()?;
         tracing::info!(node = node.id, "Envoy connected");
         let envoy = Envoy::new(self, &current.ir, node, account);
-        Some(Ok(OpenStream::new(self, feed, &current, envoy, status, request)))
+        Some(Ok(OpenStream::new(
+            self, feed, &current, envoy, status, request,
+        )))
     }
 }

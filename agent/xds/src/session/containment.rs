@@ -15,7 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_envoy_api::envoy::config::core::v3::Node;
-use agent_envoy_api::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
+use agent_envoy_api::envoy::service::discovery::v3::{
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse,
+};
 
 use self::parts::LeftOut;
 use self::probe::{Progress, Search};
@@ -52,20 +54,30 @@ impl Containment {
             let Some(rest) = wanted.and_then(|wanted| left_out.remove_from(*kind, wanted)) else {
                 return false;
             };
-            Arc::make_mut(&mut snapshot).resources_mut(*kind).offer([(name.clone(), rest)].into());
+            Arc::make_mut(&mut snapshot)
+                .resources_mut(*kind)
+                .offer([(name.clone(), rest)].into());
             true
         });
         self.startup.add_listener(&mut snapshot);
-        self.errors.retain(|(kind, name), _| snapshot.resources(*kind).get(name).is_some());
+        self.errors
+            .retain(|(kind, name), _| snapshot.resources(*kind).get(name).is_some());
         self.delta.on_snapshot(snapshot)
     }
 
     /// Narrows down a rejected response with these resources.
-    fn narrow(&mut self, kind: ResourceType, names: &[String], error: &str) -> Vec<DeltaDiscoveryResponse> {
+    fn narrow(
+        &mut self,
+        kind: ResourceType,
+        names: &[String],
+        error: &str,
+    ) -> Vec<DeltaDiscoveryResponse> {
         // Envoy applies each listener by itself, and names the rejected ones.
         if names.len() > 1 && kind != ResourceType::Listener {
             let halves = names.chunks(names.len().div_ceil(2));
-            return halves.filter_map(|half| self.delta.resend(kind, half)).collect();
+            return halves
+                .filter_map(|half| self.delta.resend(kind, half))
+                .collect();
         }
         let mut probes = Vec::new();
         for name in names {
@@ -74,7 +86,9 @@ impl Containment {
                 self.errors.insert(key.clone(), error.to_owned());
             }
             let sent = self.delta.snapshot().resources(kind).get(name);
-            let parts = sent.map(|resource| parts::split(kind, resource)).unwrap_or_default();
+            let parts = sent
+                .map(|resource| parts::split(kind, resource))
+                .unwrap_or_default();
             match self.searches.entry(key) {
                 Entry::Occupied(running) => drop(self.rejected_again.insert(running.key().clone())),
                 Entry::Vacant(_) if parts.is_empty() => {}
@@ -88,14 +102,21 @@ impl Containment {
         probes
     }
 
-    fn on_probe_result(&mut self, request: &DeltaDiscoveryRequest) -> Option<Vec<DeltaDiscoveryResponse>> {
+    fn on_probe_result(
+        &mut self,
+        request: &DeltaDiscoveryRequest,
+    ) -> Option<Vec<DeltaDiscoveryResponse>> {
         let mut searches = self.searches.iter_mut();
-        let (key, progress) = searches.find_map(|(key, it)| Some((key.clone(), it.advance(request)?)))?;
+        let (key, progress) =
+            searches.find_map(|(key, it)| Some((key.clone(), it.advance(request)?)))?;
         Some(match progress {
             Progress::Continues(probes) => probes,
             Progress::Ended(invalid) => {
                 self.searches.remove(&key);
-                self.left_out.entry(key.clone()).or_default().extend(invalid);
+                self.left_out
+                    .entry(key.clone())
+                    .or_default()
+                    .extend(invalid);
                 let mut responses = self.apply();
                 // The result can be outdated. Another rejection starts a search in the current version.
                 if self.rejected_again.remove(&key) && responses.is_empty() {
@@ -106,7 +127,10 @@ impl Containment {
         })
     }
 
-    fn on_resource_request(&mut self, mut request: DeltaDiscoveryRequest) -> Outcome<DeltaDiscoveryResponse> {
+    fn on_resource_request(
+        &mut self,
+        mut request: DeltaDiscoveryRequest,
+    ) -> Outcome<DeltaDiscoveryResponse> {
         let mut responses = Vec::new();
         if self.startup.observe(&mut request, &self.wanted) {
             responses = self.apply();
@@ -130,7 +154,10 @@ impl Containment {
             }
             _ => {}
         }
-        Outcome { responses, acknowledgement: outcome.acknowledgement }
+        Outcome {
+            responses,
+            acknowledgement: outcome.acknowledgement,
+        }
     }
 
     /// Envoy validates a certificate together with the listener that uses it, so a change of either can correct the error of both.
@@ -138,10 +165,12 @@ impl Containment {
         let [has_new_secrets, has_new_listeners] = [ResourceType::Secret, ResourceType::Listener]
             .map(|kind| self.wanted.resources(kind).version() != next.resources(kind).version());
         if has_new_secrets {
-            self.left_out.retain(|(kind, _), _| *kind != ResourceType::Listener);
+            self.left_out
+                .retain(|(kind, _), _| *kind != ResourceType::Listener);
         }
         self.errors.retain(|(kind, name), _| {
-            let is_same = || self.wanted.resources(*kind).get(name) == next.resources(*kind).get(name);
+            let is_same =
+                || self.wanted.resources(*kind).get(name) == next.resources(*kind).get(name);
             *kind != ResourceType::Secret || (!has_new_listeners && is_same())
         });
     }
@@ -153,13 +182,24 @@ impl Containment {
     /// Whether Envoy has its route configurations, and all other routes and listeners that it accepts.
     fn has_routes(&self) -> bool {
         // Envoy requests no routes if only a left-out host refers to them.
-        let lacks_hosts = self.left_out.keys().any(|(kind, _)| *kind == ResourceType::Listener);
+        let lacks_hosts = self
+            .left_out
+            .keys()
+            .any(|(kind, _)| *kind == ResourceType::Listener);
         let is_settled = |kind| {
             let is_needless = self.wanted.resources(kind).iter().next().is_none() || lacks_hosts;
             (self.delta.is_subscribed(kind) || is_needless) && self.rejected(kind).is_some()
         };
-        [ResourceType::Listener, ResourceType::Route, ResourceType::VirtualHost].into_iter().all(is_settled)
-            && self.rejected(ResourceType::Route).is_some_and(BTreeSet::is_empty)
+        [
+            ResourceType::Listener,
+            ResourceType::Route,
+            ResourceType::VirtualHost,
+        ]
+        .into_iter()
+        .all(is_settled)
+            && self
+                .rejected(ResourceType::Route)
+                .is_some_and(BTreeSet::is_empty)
             && self.rejected(ResourceType::Secret).is_some()
     }
 }
@@ -199,11 +239,16 @@ impl Session for Containment {
 
     fn on_request(&mut self, request: Self::Request) -> Outcome<Self::Response> {
         let mut outcome = match self.on_probe_result(&request) {
-            Some(responses) => Outcome { responses, acknowledgement: None },
+            Some(responses) => Outcome {
+                responses,
+                acknowledgement: None,
+            },
             None => self.on_resource_request(request),
         };
         if self.is_searching(ResourceType::Listener) {
-            let for_listeners = outcome.acknowledgement.take_if(|it| it.kind() == ResourceType::Listener);
+            let for_listeners = outcome
+                .acknowledgement
+                .take_if(|it| it.kind() == ResourceType::Listener);
             self.deferred = for_listeners.or_else(|| self.deferred.take());
         } else if outcome.acknowledgement.is_none() {
             outcome.acknowledgement = self.deferred.take();
@@ -226,27 +271,43 @@ impl Session for Containment {
     }
 
     fn rejected(&self, kind: ResourceType) -> Option<&BTreeSet<String>> {
-        if self.is_searching(kind) { None } else { self.delta.rejected(kind) }
+        if self.is_searching(kind) {
+            None
+        } else {
+            self.delta.rejected(kind)
+        }
     }
 
     fn accepts_listeners(&self) -> Option<bool> {
-        if self.is_searching(ResourceType::Listener) { None } else { self.delta.accepts_listeners() }
+        if self.is_searching(ResourceType::Listener) {
+            None
+        } else {
+            self.delta.accepts_listeners()
+        }
     }
 
     fn is_narrowing(&self) -> bool {
-        self.errors.keys().any(|(kind, _)| self.rejected(*kind).is_none())
+        self.errors
+            .keys()
+            .any(|(kind, _)| self.rejected(*kind).is_none())
     }
 
     fn rejections(&self) -> Vec<Rejection> {
-        let rejection = |(kind, name): &ResourceKey, part: Option<&String>, error: &String| Rejection {
-            kind: *kind,
-            name: name.clone(),
-            part: part.cloned(),
-            error: error.clone(),
-        };
-        let resources = self.errors.iter().map(|(key, error)| rejection(key, None, error));
+        let rejection =
+            |(kind, name): &ResourceKey, part: Option<&String>, error: &String| Rejection {
+                kind: *kind,
+                name: name.clone(),
+                part: part.cloned(),
+                error: error.clone(),
+            };
+        let resources = self
+            .errors
+            .iter()
+            .map(|(key, error)| rejection(key, None, error));
         let parts = self.left_out.iter().flat_map(|(key, left_out)| {
-            left_out.errors().map(move |(part, error)| rejection(key, Some(part), error))
+            left_out
+                .errors()
+                .map(move |(part, error)| rejection(key, Some(part), error))
         });
         resources.chain(parts).collect()
     }

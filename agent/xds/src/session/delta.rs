@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_envoy_api::envoy::config::core::v3::Node;
-use agent_envoy_api::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
+use agent_envoy_api::envoy::service::discovery::v3::{
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse,
+};
 
 use super::held::HeldVersions;
 use super::subscription::Subscription;
@@ -59,9 +61,15 @@ impl Delta {
 
     /// The sent and the removed resources of the response that a request reacts to.
     pub(super) fn answered_names(&self, request: &DeltaDiscoveryRequest) -> [Vec<String>; 2] {
-        let state = ResourceType::from_type_url(&request.type_url).and_then(|kind| self.types.get(&kind));
-        let sent = state.and_then(|state| state.unacknowledged.get(&request.response_nonce.parse().ok()?));
-        sent.map(|sent| [sent.names.clone(), sent.removed.clone()]).unwrap_or_default()
+        let state =
+            ResourceType::from_type_url(&request.type_url).and_then(|kind| self.types.get(&kind));
+        let sent = state.and_then(|state| {
+            state
+                .unacknowledged
+                .get(&request.response_nonce.parse().ok()?)
+        });
+        sent.map(|sent| [sent.names.clone(), sent.removed.clone()])
+            .unwrap_or_default()
     }
 
     fn acknowledge(
@@ -70,14 +78,21 @@ impl Delta {
         request: &DeltaDiscoveryRequest,
     ) -> Option<Acknowledgement> {
         let nonce: u64 = request.response_nonce.parse().ok()?;
-        let TypeState { subscription, unacknowledged } = self.types.get_mut(&kind)?;
+        let TypeState {
+            subscription,
+            unacknowledged,
+        } = self.types.get_mut(&kind)?;
         let sent = unacknowledged.remove(&nonce)?;
         let accepted = request.error_detail.is_none();
         // A resource can be deleted while its response is in flight.
         let mut names = sent.names;
         names.retain(|name| accepted || self.snapshot.resources(kind).get(name).is_some());
         subscription.record_acknowledgement(names, accepted);
-        Some(Acknowledgement::new(kind, sent.version, request.error_detail.as_ref()))
+        Some(Acknowledgement::new(
+            kind,
+            sent.version,
+            request.error_detail.as_ref(),
+        ))
     }
 }
 
@@ -86,11 +101,19 @@ impl Session for Delta {
     type Response = DeltaDiscoveryResponse;
 
     fn new(snapshot: Arc<Snapshot>) -> Self {
-        Self { snapshot, types: BTreeMap::new(), last_nonce: 0, replaced_clusters: BTreeSet::new() }
+        Self {
+            snapshot,
+            types: BTreeMap::new(),
+            last_nonce: 0,
+            replaced_clusters: BTreeSet::new(),
+        }
     }
 
     fn take_resources(response: &mut Self::Response) -> Self::Response {
-        Self::Response { resources: std::mem::take(&mut response.resources), ..Default::default() }
+        Self::Response {
+            resources: std::mem::take(&mut response.resources),
+            ..Default::default()
+        }
     }
 
     fn node(request: &Self::Request) -> Option<&Node> {
@@ -98,8 +121,13 @@ impl Session for Delta {
     }
 
     fn requested_clusters(request: &Self::Request) -> &[String] {
-        let is_cluster = ResourceType::from_type_url(&request.type_url) == Some(ResourceType::Cluster);
-        if is_cluster { &request.resource_names_subscribe } else { &[] }
+        let is_cluster =
+            ResourceType::from_type_url(&request.type_url) == Some(ResourceType::Cluster);
+        if is_cluster {
+            &request.resource_names_subscribe
+        } else {
+            &[]
+        }
     }
 
     fn held_listeners(request: &Self::Request) -> Vec<(&str, &str)> {
@@ -114,16 +142,25 @@ impl Session for Delta {
     }
 
     fn on_request(&mut self, request: Self::Request) -> Outcome<Self::Response> {
-        let Some(kind) = ResourceType::from_type_url(&request.type_url) else { return Outcome::ignored() };
+        let Some(kind) = ResourceType::from_type_url(&request.type_url) else {
+            return Outcome::ignored();
+        };
         let acknowledgement = self.acknowledge(kind, &request);
         // Each snapshot is sent at once, so an acknowledgement alone needs no response.
         if acknowledgement.is_some()
             && request.resource_names_subscribe.is_empty()
             && request.resource_names_unsubscribe.is_empty()
         {
-            return Outcome { responses: Vec::new(), acknowledgement };
+            return Outcome {
+                responses: Vec::new(),
+                acknowledgement,
+            };
         }
-        let subscribed: usize = self.types.values().map(|state| state.subscription.names.len()).sum();
+        let subscribed: usize = self
+            .types
+            .values()
+            .map(|state| state.subscription.names.len())
+            .sum();
         let remaining = MAX_NAMES.saturating_sub(subscribed);
         let current = self.snapshot.resources(kind);
         let TypeState { subscription, .. } = self.types.entry(kind).or_default();
@@ -132,7 +169,11 @@ impl Session for Delta {
         let has_no_resources = request.initial_resource_versions.is_empty();
         if is_first {
             // `forget_unsubscribed` below removes those that this request does not subscribe to.
-            let versions = request.initial_resource_versions.into_iter().take(remaining).collect();
+            let versions = request
+                .initial_resource_versions
+                .into_iter()
+                .take(remaining)
+                .collect();
             subscription.held = HeldVersions::reported(versions, current);
             // The legacy wildcard. It remains in force when names are added later. Envoy subscribes to virtual hosts without
             // any name.
@@ -148,7 +189,9 @@ impl Session for Delta {
             }
             // A resource that Envoy subscribes to again is sent again, even if it was sent before. Only the first
             // request states reliably what Envoy has.
-            let has_current = current.get(&name).is_some_and(|resource| subscription.holds(&name, resource));
+            let has_current = current
+                .get(&name)
+                .is_some_and(|resource| subscription.holds(&name, resource));
             if !(is_first && has_current) {
                 names.insert(name.clone());
             }
@@ -157,7 +200,10 @@ impl Session for Delta {
         for name in request.resource_names_unsubscribe {
             if name == "*" {
                 subscription.wildcard = false;
-            } else if subscription.names.remove(&name) && subscription.wildcard && current.lists(&name) {
+            } else if subscription.names.remove(&name)
+                && subscription.wildcard
+                && current.lists(&name)
+            {
                 // The wildcard still includes the resource. The protocol requires a response that contains it.
                 names.insert(name);
             }
@@ -165,14 +211,21 @@ impl Session for Delta {
         subscription.forget_unsubscribed();
         if kind == ResourceType::Endpoint {
             let replaced = std::mem::take(&mut self.replaced_clusters);
-            names.extend(replaced.into_iter().filter(|name| subscription.contains(name, current)));
+            names.extend(
+                replaced
+                    .into_iter()
+                    .filter(|name| subscription.contains(name, current)),
+            );
         }
         let replaced = match kind {
             ResourceType::Cluster => subscription.modified(current),
             _ => BTreeSet::new(),
         };
-        let mut removed: BTreeSet<String> =
-            names.iter().filter(|name| current.get(name).is_none()).cloned().collect();
+        let mut removed: BTreeSet<String> = names
+            .iter()
+            .filter(|name| current.get(name).is_none())
+            .cloned()
+            .collect();
         removed.extend(subscription.removed(current));
         names.retain(|name| !removed.contains(name));
         names.extend(subscription.outdated(current));
@@ -183,12 +236,16 @@ impl Session for Delta {
             responses = self.respond_separately(kind, names, removed);
         }
         responses.extend(self.resend_endpoints(replaced));
-        Outcome { responses, acknowledgement }
+        Outcome {
+            responses,
+            acknowledgement,
+        }
     }
 
     fn on_snapshot(&mut self, snapshot: Arc<Snapshot>) -> Vec<Self::Response> {
         let previous = std::mem::replace(&mut self.snapshot, Arc::clone(&snapshot));
-        let is_changed = |kind| previous.resources(kind).version() != snapshot.resources(kind).version();
+        let is_changed =
+            |kind| previous.resources(kind).version() != snapshot.resources(kind).version();
         let modified_clusters = match self.types.get(&ResourceType::Cluster) {
             Some(clusters) if is_changed(ResourceType::Cluster) => {
                 let clusters_before = previous.resources(ResourceType::Cluster);
@@ -200,17 +257,26 @@ impl Session for Delta {
         };
         let mut responses = Vec::new();
         for kind in ResourceType::ALL {
-            let Some(TypeState { subscription, unacknowledged }) = self.types.get_mut(&kind) else {
+            let Some(TypeState {
+                subscription,
+                unacknowledged,
+            }) = self.types.get_mut(&kind)
+            else {
                 continue;
             };
             let resend = match kind {
                 ResourceType::Endpoint => &modified_clusters,
-                ResourceType::Extension if is_changed(kind) => {
-                    &unacknowledged.values().flat_map(|sent| sent.names.clone()).collect()
-                }
+                ResourceType::Extension if is_changed(kind) => &unacknowledged
+                    .values()
+                    .flat_map(|sent| sent.names.clone())
+                    .collect(),
                 _ => &BTreeSet::new(),
             };
-            let names = subscription.take_changes(previous.resources(kind), snapshot.resources(kind), resend);
+            let names = subscription.take_changes(
+                previous.resources(kind),
+                snapshot.resources(kind),
+                resend,
+            );
             // A domain can move to another virtual host, and Envoy rejects two hosts with the same domain.
             let removed = match kind {
                 ResourceType::VirtualHost if !names.is_empty() => {
@@ -223,9 +289,12 @@ impl Session for Delta {
             }
         }
         for kind in REMOVAL_ORDER.into_iter().filter(|kind| is_changed(*kind)) {
-            let Some(state) = self.types.get(&kind) else { continue };
-            let removed =
-                state.subscription.removed_since(previous.resources(kind), snapshot.resources(kind));
+            let Some(state) = self.types.get(&kind) else {
+                continue;
+            };
+            let removed = state
+                .subscription
+                .removed_since(previous.resources(kind), snapshot.resources(kind));
             if !removed.is_empty() {
                 responses.push(self.respond(kind, BTreeSet::new(), removed));
             }
@@ -241,12 +310,18 @@ impl Session for Delta {
     }
 
     fn rejected(&self, kind: ResourceType) -> Option<&BTreeSet<String>> {
-        let Some(state) = self.types.get(&kind) else { return Some(&NO_NAMES) };
-        state.unacknowledged.is_empty().then_some(&state.subscription.rejected)
+        let Some(state) = self.types.get(&kind) else {
+            return Some(&NO_NAMES);
+        };
+        state
+            .unacknowledged
+            .is_empty()
+            .then_some(&state.subscription.rejected)
     }
 
     fn accepts_listeners(&self) -> Option<bool> {
-        self.rejected(ResourceType::Listener).map(BTreeSet::is_empty)
+        self.rejected(ResourceType::Listener)
+            .map(BTreeSet::is_empty)
     }
 }
 

@@ -1,6 +1,10 @@
 //! Snapshots for the protocol tests. `"a=1 b=2"` stands for the resources `a` and `b` with the contents `1` and `2`.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a test fails by panicking"
+)]
 
 use std::sync::Arc;
 
@@ -22,7 +26,11 @@ pub(crate) fn snapshot(types: &[(ResourceType, &str)]) -> Arc<Snapshot> {
 
 /// A resource. Sessions do not decode it, so that it can be a Cluster for every type.
 pub(crate) fn resource(name: &str, content: &str) -> Resource {
-    Resource::new(&Cluster { name: name.to_owned(), alt_stat_name: content.to_owned(), ..Cluster::default() })
+    Resource::new(&Cluster {
+        name: name.to_owned(),
+        alt_stat_name: content.to_owned(),
+        ..Cluster::default()
+    })
 }
 
 /// Formats an encoded resource as `a=1`.
@@ -32,5 +40,9 @@ pub(crate) fn format_resource(body: &[u8]) -> String {
 }
 
 pub(crate) fn error_detail() -> Option<Status> {
-    Some(Status { code: 3, message: "no".to_owned(), ..Status::default() })
+    Some(Status {
+        code: 3,
+        message: "no".to_owned(),
+        ..Status::default()
+    })
 }

@@ -21,7 +21,8 @@ impl HeldVersions {
     pub(super) fn reported(mut versions: BTreeMap<String, String>, current: &Resources) -> Self {
         let mut held = Self::default();
         if is_most_of(versions.len(), current) {
-            (held.base, held.base_version) = (current.shared_set().clone(), current.shared_version());
+            (held.base, held.base_version) =
+                (current.shared_set().clone(), current.shared_version());
         }
         for (name, resource) in held.base.iter() {
             let version = versions.remove(name);
@@ -29,7 +30,11 @@ impl HeldVersions {
                 held.exceptions.insert(name.clone(), version.map(Arc::from));
             }
         }
-        held.exceptions.extend(versions.into_iter().map(|(name, version)| (name, Some(version.into()))));
+        held.exceptions.extend(
+            versions
+                .into_iter()
+                .map(|(name, version)| (name, Some(version.into()))),
+        );
         held
     }
 
@@ -41,8 +46,15 @@ impl HeldVersions {
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &String> {
-        let others = self.exceptions.iter().filter(|(_, version)| version.is_some()).map(|(name, _)| name);
-        self.base.keys().filter(|name| !self.exceptions.contains_key(*name)).chain(others)
+        let others = self
+            .exceptions
+            .iter()
+            .filter(|(_, version)| version.is_some())
+            .map(|(name, _)| name);
+        self.base
+            .keys()
+            .filter(|name| !self.exceptions.contains_key(*name))
+            .chain(others)
     }
 
     /// `None` removes the resource.
@@ -56,7 +68,11 @@ impl HeldVersions {
 
     /// Records that Envoy gets the current versions of `sent`. Also releases the earlier shared resources.
     pub(super) fn update(&mut self, current: &Resources, sent: &BTreeSet<String>) {
-        let absent = self.exceptions.values().filter(|version| version.is_none()).count();
+        let absent = self
+            .exceptions
+            .values()
+            .filter(|version| version.is_none())
+            .count();
         let estimate = self.base.len() + self.exceptions.len() + sent.len() - 2 * absent;
         if is_most_of(estimate, current) {
             self.rebase(current, sent);
@@ -73,7 +89,11 @@ impl HeldVersions {
         let (old, new) = (self.base.clone(), next.shared_set());
         let changed: Vec<_> = match next.shared_changes(self.base_version) {
             Some(names) => names.iter().collect(),
-            None => old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name)).collect(),
+            None => old
+                .keys()
+                .chain(new.keys())
+                .filter(|name| old.get(*name) != new.get(*name))
+                .collect(),
         };
         let kept = changed.into_iter().filter(|name| !replaces.contains(*name));
         let kept: Vec<_> = kept.map(|name| (name, self.get(name).cloned())).collect();
@@ -99,13 +119,23 @@ mod tests {
     use crate::resource::Resource;
 
     fn shared(versions: &BTreeMap<String, String>) -> Resources {
-        let resource = |version: &str| Resource { version: version.into(), body: Default::default() };
-        Resources::shared(versions.iter().map(|(name, version)| (name.clone(), resource(version))).collect())
+        let resource = |version: &str| Resource {
+            version: version.into(),
+            body: Default::default(),
+        };
+        Resources::shared(
+            versions
+                .iter()
+                .map(|(name, version)| (name.clone(), resource(version)))
+                .collect(),
+        )
     }
 
     #[test]
     fn envoy_with_all_current_resources_needs_no_entries() {
-        let mut versions: BTreeMap<_, _> = (0..100).map(|name| (name.to_string(), "1".to_owned())).collect();
+        let mut versions: BTreeMap<_, _> = (0..100)
+            .map(|name| (name.to_string(), "1".to_owned()))
+            .collect();
         let mut held = HeldVersions::reported(versions.clone(), &shared(&versions));
         assert!(held.exceptions.is_empty());
         versions.insert("7".to_owned(), "2".to_owned());

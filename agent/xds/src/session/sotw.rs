@@ -51,13 +51,24 @@ impl Sotw {
     ) -> DiscoveryResponse {
         self.last_nonce += 1;
         let current = self.snapshot.resources(kind);
-        let TypeState { subscription, last_response, .. } = self.types.entry(kind).or_default();
+        let TypeState {
+            subscription,
+            last_response,
+            ..
+        } = self.types.entry(kind).or_default();
         let is_included = |name: &String| {
             names.contains(name) || kind.is_full_state() && subscription.contains(name, current)
         };
-        let included: Vec<_> = current.iter().filter(|(name, _)| is_included(name)).collect();
+        let included: Vec<_> = current
+            .iter()
+            .filter(|(name, _)| is_included(name))
+            .collect();
         // A response with retained resources differs from the snapshot, so it needs a version of its own.
-        let version = format!("{}{}", current.version(), if retained.is_empty() { "" } else { "+" });
+        let version = format!(
+            "{}{}",
+            current.version(),
+            if retained.is_empty() { "" } else { "+" }
+        );
         let mut resources: Vec<Any> = Vec::with_capacity(included.len() + retained.len());
         if kind.is_full_state() && retained.is_empty() {
             subscription.held = HeldVersions::default();
@@ -90,11 +101,18 @@ impl Session for Sotw {
     type Response = DiscoveryResponse;
 
     fn new(snapshot: Arc<Snapshot>) -> Self {
-        Self { snapshot, types: BTreeMap::new(), last_nonce: 0 }
+        Self {
+            snapshot,
+            types: BTreeMap::new(),
+            last_nonce: 0,
+        }
     }
 
     fn take_resources(response: &mut Self::Response) -> Self::Response {
-        Self::Response { resources: std::mem::take(&mut response.resources), ..Default::default() }
+        Self::Response {
+            resources: std::mem::take(&mut response.resources),
+            ..Default::default()
+        }
     }
 
     fn node(request: &Self::Request) -> Option<&Node> {
@@ -107,12 +125,20 @@ impl Session for Sotw {
     }
 
     fn on_request(&mut self, request: Self::Request) -> Outcome<Self::Response> {
-        let Some(kind) = ResourceType::from_type_url(&request.type_url) else { return Outcome::ignored() };
+        let Some(kind) = ResourceType::from_type_url(&request.type_url) else {
+            return Outcome::ignored();
+        };
         let other_types = self.types.iter().filter(|(other, _)| **other != kind);
-        let subscribed: usize = other_types.map(|(_, state)| state.subscription.names.len()).sum();
+        let subscribed: usize = other_types
+            .map(|(_, state)| state.subscription.names.len())
+            .sum();
         let remaining = MAX_NAMES.saturating_sub(subscribed);
         let current = self.snapshot.resources(kind);
-        let TypeState { subscription, explicit, last_response } = self.types.entry(kind).or_default();
+        let TypeState {
+            subscription,
+            explicit,
+            last_response,
+        } = self.types.entry(kind).or_default();
         let mut acknowledgement = None;
         if let Some(last) = last_response
             && !request.response_nonce.is_empty()
@@ -123,48 +149,71 @@ impl Session for Sotw {
             }
             if !std::mem::replace(&mut last.acknowledged, true) {
                 let error = request.error_detail.as_ref();
-                subscription.record_acknowledgement(std::mem::take(&mut last.names), error.is_none());
+                subscription
+                    .record_acknowledgement(std::mem::take(&mut last.names), error.is_none());
                 acknowledgement = Some(Acknowledgement::new(kind, last.version.clone(), error));
             }
         }
         let is_first = subscription.start();
         let had_wildcard = subscription.wildcard;
-        let mut names: BTreeSet<String> = request.resource_names.into_iter().take(remaining).collect();
+        let mut names: BTreeSet<String> =
+            request.resource_names.into_iter().take(remaining).collect();
         let has_star = names.remove("*");
         *explicit |= has_star || !names.is_empty();
         subscription.wildcard = has_star || kind.is_full_state() && !*explicit;
         let previous = std::mem::replace(&mut subscription.names, names);
         subscription.forget_unsubscribed();
-        let has_new_names = !had_wildcard && subscription.names.iter().any(|name| !previous.contains(name));
+        let has_new_names = !had_wildcard
+            && subscription
+                .names
+                .iter()
+                .any(|name| !previous.contains(name));
         let outdated = subscription.outdated(current);
         // Envoy waits for the response to a new subscription of these kinds, even if no resource exists.
-        let is_awaited =
-            subscription.wildcard && (is_first || !had_wildcard) || has_new_names && kind.is_full_state();
+        let is_awaited = subscription.wildcard && (is_first || !had_wildcard)
+            || has_new_names && kind.is_full_state();
         let responses = if is_awaited || !outdated.is_empty() {
             vec![self.respond(kind, outdated, Vec::new())]
         } else {
             Vec::new()
         };
-        Outcome { responses, acknowledgement }
+        Outcome {
+            responses,
+            acknowledgement,
+        }
     }
 
     fn on_snapshot(&mut self, snapshot: Arc<Snapshot>) -> Vec<Self::Response> {
         let previous = std::mem::replace(&mut self.snapshot, Arc::clone(&snapshot));
         let modified_clusters =
-            self.types.get(&ResourceType::Cluster).map_or_else(BTreeSet::new, |clusters| {
-                clusters.subscription.modified(snapshot.resources(ResourceType::Cluster))
-            });
+            self.types
+                .get(&ResourceType::Cluster)
+                .map_or_else(BTreeSet::new, |clusters| {
+                    clusters
+                        .subscription
+                        .modified(snapshot.resources(ResourceType::Cluster))
+                });
         let mut responses = Vec::new();
         let mut delete_clusters = false;
         for kind in ResourceType::ALL {
-            let Some(TypeState { subscription, last_response, .. }) = self.types.get_mut(&kind) else {
+            let Some(TypeState {
+                subscription,
+                last_response,
+                ..
+            }) = self.types.get_mut(&kind)
+            else {
                 continue;
             };
             let current = snapshot.resources(kind);
             let resend = match kind {
                 ResourceType::Endpoint => &modified_clusters,
-                ResourceType::Extension if previous.resources(kind).version() != current.version() => {
-                    &last_response.iter().flat_map(|sent| sent.names.clone()).collect()
+                ResourceType::Extension
+                    if previous.resources(kind).version() != current.version() =>
+                {
+                    &last_response
+                        .iter()
+                        .flat_map(|sent| sent.names.clone())
+                        .collect()
                 }
                 _ => &BTreeSet::new(),
             };
@@ -178,7 +227,9 @@ impl Session for Sotw {
                 // Routes may still refer to the removed clusters, so Envoy deletes them after it has the new routes.
                 delete_clusters = true;
                 if !names.is_empty() {
-                    let resources = removed.iter().filter_map(|name| previous.resources(kind).get(name));
+                    let resources = removed
+                        .iter()
+                        .filter_map(|name| previous.resources(kind).get(name));
                     let retained = resources.map(|resource| resource.body.to_any()).collect();
                     responses.push(self.respond(kind, names, retained));
                 }
@@ -194,16 +245,24 @@ impl Session for Sotw {
 
     fn is_accepted(&self) -> bool {
         let is_accepted = |state: &TypeState| {
-            state.last_response.as_ref().is_none_or(|last| last.acknowledged)
+            state
+                .last_response
+                .as_ref()
+                .is_none_or(|last| last.acknowledged)
                 && !state.subscription.has_rejected_resources()
         };
         self.types.values().all(is_accepted)
     }
 
     fn rejected(&self, kind: ResourceType) -> Option<&BTreeSet<String>> {
-        let Some(state) = self.types.get(&kind) else { return Some(&NO_NAMES) };
+        let Some(state) = self.types.get(&kind) else {
+            return Some(&NO_NAMES);
+        };
         // Reactions to earlier responses are ignored.
-        let is_answered = state.last_response.as_ref().is_none_or(|last| last.acknowledged);
+        let is_answered = state
+            .last_response
+            .as_ref()
+            .is_none_or(|last| last.acknowledged);
         is_answered.then_some(&state.subscription.rejected)
     }
 }

@@ -27,44 +27,87 @@ impl Subscription {
 
     /// Whether the resource is subscribed to. One that the wildcard no longer lists stays up to date, because Envoy still uses it.
     pub(super) fn contains(&self, name: &str, current: &Resources) -> bool {
-        self.names.contains(name) || (self.wildcard && (self.held.get(name).is_some() || current.lists(name)))
+        self.names.contains(name)
+            || (self.wildcard && (self.held.get(name).is_some() || current.lists(name)))
     }
 
     /// Subscribed resources whose current version Envoy does not have.
     pub(super) fn outdated(&self, current: &Resources) -> BTreeSet<String> {
-        let listed = self.wildcard.then(|| current.listed()).into_iter().flatten();
-        let held = self.wildcard.then(|| self.held.names()).into_iter().flatten();
-        let named = self.names.iter().chain(held).filter_map(|name| Some((name, current.get(name)?)));
-        let outdated = listed.chain(named).filter(|(name, resource)| !self.holds(name, resource));
+        let listed = self
+            .wildcard
+            .then(|| current.listed())
+            .into_iter()
+            .flatten();
+        let held = self
+            .wildcard
+            .then(|| self.held.names())
+            .into_iter()
+            .flatten();
+        let named = self
+            .names
+            .iter()
+            .chain(held)
+            .filter_map(|name| Some((name, current.get(name)?)));
+        let outdated = listed
+            .chain(named)
+            .filter(|(name, resource)| !self.holds(name, resource));
         outdated.map(|(name, _)| name.clone()).collect()
     }
 
     /// Resources that Envoy has but that no longer exist.
     pub(super) fn removed(&self, current: &Resources) -> BTreeSet<String> {
-        self.held.names().filter(|name| current.get(name).is_none()).cloned().collect()
+        self.held
+            .names()
+            .filter(|name| current.get(name).is_none())
+            .cloned()
+            .collect()
     }
 
     /// The same after `previous` was replaced by `current`.
-    pub(super) fn removed_since(&self, previous: &Resources, current: &Resources) -> BTreeSet<String> {
-        let Some(changed) = current.changed_since(previous) else { return self.removed(current) };
-        let is_removed = |name: &&String| self.held.get(name).is_some() && current.get(name).is_none();
+    pub(super) fn removed_since(
+        &self,
+        previous: &Resources,
+        current: &Resources,
+    ) -> BTreeSet<String> {
+        let Some(changed) = current.changed_since(previous) else {
+            return self.removed(current);
+        };
+        let is_removed =
+            |name: &&String| self.held.get(name).is_some() && current.get(name).is_none();
         changed.filter(is_removed).cloned().collect()
     }
 
     /// Resources that Envoy has in another version than the current one.
     pub(super) fn modified(&self, current: &Resources) -> BTreeSet<String> {
-        self.held.names().filter(|name| self.is_modified(name, current)).cloned().collect()
+        self.held
+            .names()
+            .filter(|name| self.is_modified(name, current))
+            .cloned()
+            .collect()
     }
 
     /// The same after `previous` was replaced by `current`.
-    pub(super) fn modified_since(&self, previous: &Resources, current: &Resources) -> BTreeSet<String> {
-        let Some(changed) = current.changed_since(previous) else { return self.modified(current) };
-        changed.filter(|name| self.is_modified(name, current)).cloned().collect()
+    pub(super) fn modified_since(
+        &self,
+        previous: &Resources,
+        current: &Resources,
+    ) -> BTreeSet<String> {
+        let Some(changed) = current.changed_since(previous) else {
+            return self.modified(current);
+        };
+        changed
+            .filter(|name| self.is_modified(name, current))
+            .cloned()
+            .collect()
     }
 
     fn is_modified(&self, name: &str, current: &Resources) -> bool {
         let held = self.held.get(name);
-        held.is_some_and(|version| current.get(name).is_some_and(|resource| resource.version != *version))
+        held.is_some_and(|version| {
+            current
+                .get(name)
+                .is_some_and(|resource| resource.version != *version)
+        })
     }
 
     /// The resources to send after `previous` was replaced by `current`. If the type changed, these are the outdated
@@ -81,7 +124,10 @@ impl Subscription {
         // Without a change, Envoy has everything: resources are sent when they are subscribed to.
         if current.version() != previous.version() {
             names = match current.changed_since(previous) {
-                Some(changed) => changed.filter(|name| self.is_outdated(name, current)).cloned().collect(),
+                Some(changed) => changed
+                    .filter(|name| self.is_outdated(name, current))
+                    .cloned()
+                    .collect(),
                 None => self.outdated(current),
             };
             rejected = std::mem::take(&mut self.rejected);
@@ -94,7 +140,10 @@ impl Subscription {
 
     /// Whether the resource is subscribed to, and Envoy does not have its current version.
     fn is_outdated(&self, name: &str, current: &Resources) -> bool {
-        self.contains(name, current) && current.get(name).is_some_and(|resource| !self.holds(name, resource))
+        self.contains(name, current)
+            && current
+                .get(name)
+                .is_some_and(|resource| !self.holds(name, resource))
     }
 
     /// Whether Envoy has this version of the resource.
@@ -112,8 +161,12 @@ impl Subscription {
     /// Forgets the versions of resources that are no longer subscribed to, so that a new subscription sends them again.
     pub(super) fn forget_unsubscribed(&mut self) {
         if !self.wildcard {
-            let unsubscribed: Vec<_> =
-                self.held.names().filter(|name| !self.names.contains(*name)).cloned().collect();
+            let unsubscribed: Vec<_> = self
+                .held
+                .names()
+                .filter(|name| !self.names.contains(*name))
+                .cloned()
+                .collect();
             self.record_removed(&unsubscribed);
             self.rejected.retain(|name| self.names.contains(name));
         }

@@ -25,8 +25,13 @@ pub(crate) fn listener(
     inbound: &Inbound,
     mesh: Option<AppProtocol>,
 ) -> lds::Listener {
-    let (trust, scope) =
-        (&clusterset.trust, clusterset.exports.get(&inbound.service_port()).map(|export| &export.scope));
+    let (trust, scope) = (
+        &clusterset.trust,
+        clusterset
+            .exports
+            .get(&inbound.service_port())
+            .map(|export| &export.scope),
+    );
     let domains = || scope.into_iter().flat_map(|scope| trust.domains_in(scope));
     let rules = peers::single_export(trust, scope);
     let (name, cluster) = (format!("inbound_{}", inbound.listen), cluster_name(inbound));
@@ -38,7 +43,12 @@ pub(crate) fn listener(
     let mut filters = authorize(rules, format!("inbound_{}.", inbound.port));
     let mut behind_gates = |policies: Vec<lds::Filter>, proxy| {
         let address = filter_state::address_if_selected(&gated, inbound.backend);
-        filters.extend([scope_gate.clone()].into_iter().chain(policies).chain([address, proxy]));
+        filters.extend(
+            [scope_gate.clone()]
+                .into_iter()
+                .chain(policies)
+                .chain([address, proxy]),
+        );
     };
     match mesh {
         // Only revoked clients pass the handshake and are denied.
@@ -47,10 +57,17 @@ pub(crate) fn listener(
         }
         None => {
             let proxy = after_gate(Stage::Handshake, forward_to(&gated, false));
-            behind_gates(Vec::new(), filter("envoy.filters.network.tcp_proxy", &proxy));
+            behind_gates(
+                Vec::new(),
+                filter("envoy.filters.network.tcp_proxy", &proxy),
+            );
         }
         Some(AppProtocol::Http | AppProtocol::Http2) => {
-            filters.push(http_proxy(http_manager(&cluster, true, security::http_filters().collect())));
+            filters.push(http_proxy(http_manager(
+                &cluster,
+                true,
+                security::http_filters().collect(),
+            )));
         }
         Some(_) => behind_gates(
             security::tcp_filters(Stage::Handshake).collect(),
@@ -66,8 +83,15 @@ pub(crate) fn listener(
 
 /// Filters that close connections of clients that no rule allows.
 fn authorize(rules: rbac::Rbac, stat_prefix: String) -> Vec<lds::Filter> {
-    let rbac = RbacFilter { rules: Some(rules), stat_prefix, ..RbacFilter::default() };
-    vec![peers::client_serial(), filter("envoy.filters.network.rbac", &rbac)]
+    let rbac = RbacFilter {
+        rules: Some(rules),
+        stat_prefix,
+        ..RbacFilter::default()
+    };
+    vec![
+        peers::client_serial(),
+        filter("envoy.filters.network.rbac", &rbac),
+    ]
 }
 
 /// The clusters that contain the workload. The second one is for connections behind a gate.
@@ -81,13 +105,20 @@ pub(crate) fn clusters(inbound: &Inbound, mesh: Option<AppProtocol>) -> [cds::Cl
         alt_stat_name: alt_stat_name.clone(),
         lb_policy: cds::cluster::LbPolicy::ClusterProvided.into(),
         circuit_breakers: Some(disabled_circuit_breakers()),
-        ..base(gated_cluster_name(inbound), cds::cluster::DiscoveryType::OriginalDst)
+        ..base(
+            gated_cluster_name(inbound),
+            cds::cluster::DiscoveryType::OriginalDst,
+        )
     };
     let direct = cds::Cluster {
         alt_stat_name,
         typed_extension_protocol_options: mesh
             .map(|_| {
-                protocol(AppProtocol::Undeclared, crate::upstream::cluster::Path::Direct, &Default::default())
+                protocol(
+                    AppProtocol::Undeclared,
+                    crate::upstream::cluster::Path::Direct,
+                    &Default::default(),
+                )
             })
             .unwrap_or_default(),
         ..single_endpoint(cluster_name(inbound), inbound.backend)

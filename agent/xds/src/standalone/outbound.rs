@@ -30,28 +30,52 @@ const MAX_RETRIED_BODY: u64 = 16 * 1024 * 1024;
 
 /// The HTTP proxy listener. The `Host` header of a request selects the imported service.
 pub(super) fn http_listener(listen: SocketAddr, follows_routes: bool) -> lds::Listener {
-    let filters = if follows_routes { rules::filters().into() } else { Vec::new() };
+    let filters = if follows_routes {
+        rules::filters().into()
+    } else {
+        Vec::new()
+    };
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(http::rds(OUTBOUND_HTTP)),
         ..http::manager(OUTBOUND_HTTP, Vec::new(), filters)
     };
-    let filters =
-        vec![filter_state::client(), filter("envoy.filters.network.http_connection_manager", &manager)];
-    single_chain(OUTBOUND_HTTP.to_owned(), listen, TrafficDirection::Outbound, chain("", filters))
+    let filters = vec![
+        filter_state::client(),
+        filter("envoy.filters.network.http_connection_manager", &manager),
+    ];
+    single_chain(
+        OUTBOUND_HTTP.to_owned(),
+        listen,
+        TrafficDirection::Outbound,
+        chain("", filters),
+    )
 }
 
 /// The listeners `<vip>_<port>` of a service port that is not declared as HTTP. Without `bind` they have no socket, and
 /// serve connections that are redirected to another listener.
-pub(super) fn tcp_listeners(id: &ServicePortId, port: &PortEndpoints, bind: bool) -> Vec<lds::Listener> {
+pub(super) fn tcp_listeners(
+    id: &ServicePortId,
+    port: &PortEndpoints,
+    bind: bool,
+) -> Vec<lds::Listener> {
     if matches!(port.app, AppProtocol::Http | AppProtocol::Http2) {
         return Vec::new();
     }
     let listener = |&vip: &IpAddr| {
         let client = port.sticky.then(filter_state::client);
-        let filters = client.into_iter().chain([tcp_proxy(&id.envoy_cluster(), port.sticky)]).collect();
-        let (name, listen) = (format!("{vip}_{}", id.port), SocketAddr::new(vip, id.port.get()));
+        let filters = client
+            .into_iter()
+            .chain([tcp_proxy(&id.envoy_cluster(), port.sticky)])
+            .collect();
+        let (name, listen) = (
+            format!("{vip}_{}", id.port),
+            SocketAddr::new(vip, id.port.get()),
+        );
         let listener = single_chain(name, listen, TrafficDirection::Outbound, chain("", filters));
-        lds::Listener { bind_to_port: Some(bind), ..listener }
+        lds::Listener {
+            bind_to_port: Some(bind),
+            ..listener
+        }
     };
     port.vip.iter().map(listener).collect()
 }
@@ -59,7 +83,11 @@ pub(super) fn tcp_listeners(id: &ServicePortId, port: &PortEndpoints, bind: bool
 /// One virtual host per imported port that may serve HTTP, with the domains `<host>:<port>` and `<vip>:<port>`. The
 /// first HTTP port of a service also has `<host>` and `<vip>`; ports without a declared protocol come last.
 pub(super) fn routes(ports: &Ports) -> rds::RouteConfiguration {
-    let http = || ports.iter().filter(|(_, port)| port.app != AppProtocol::Tcp);
+    let http = || {
+        ports
+            .iter()
+            .filter(|(_, port)| port.app != AppProtocol::Tcp)
+    };
     let declared = http().filter(|(_, port)| port.app != AppProtocol::Undeclared);
     let mut main_ports: BTreeMap<&ServiceId, &ServicePortId> = BTreeMap::new();
     for (id, _) in declared.chain(http()) {
@@ -73,7 +101,11 @@ pub(super) fn routes(ports: &Ports) -> rds::RouteConfiguration {
         let host = id.service.host();
         let number = id.port.get();
         let mut domains = vec![format!("{host}:{number}")];
-        domains.extend(port.vip.iter().map(|vip| SocketAddr::new(*vip, number).to_string()));
+        domains.extend(
+            port.vip
+                .iter()
+                .map(|vip| SocketAddr::new(*vip, number).to_string()),
+        );
         if main_ports.get(&id.service) == Some(&id) {
             domains.push(host);
             domains.extend(port.vip.iter().map(|vip| match vip {
@@ -95,7 +127,11 @@ pub(super) fn routes(ports: &Ports) -> rds::RouteConfiguration {
     }
 }
 
-fn virtual_host(id: &ServicePortId, port: &PortEndpoints, domains: Vec<String>) -> rds::VirtualHost {
+fn virtual_host(
+    id: &ServicePortId,
+    port: &PortEndpoints,
+    domains: Vec<String>,
+) -> rds::VirtualHost {
     let cluster = ClusterSpecifier::Cluster(id.envoy_cluster());
     let sticky = port.sticky.then_some(&HashKey::Client);
     rds::VirtualHost {

@@ -1,6 +1,10 @@
 //! Compares the resources of a sample configuration with stored snapshots.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a test fails by panicking"
+)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -8,7 +12,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use agent_data_plane::client_rules::ClientRules;
-use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, ExpectedPeer, ExportedPort, ServicePortId, Trust, Via};
+use agent_data_plane::{
+    DEFAULT_CONNECT_TIMEOUT, ExpectedPeer, ExportedPort, ServicePortId, Trust, Via,
+};
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac;
@@ -45,15 +51,27 @@ pub(crate) fn render(message: &impl Debug) -> String {
         }
         let indent = &line[..line.len() - line.trim_start().len()];
         if trimmed == "value: [" {
-            let bytes: Vec<u8> =
-                source.by_ref().map_while(|line| line.trim().trim_end_matches(',').parse().ok()).collect();
-            lines.extend(unpack(&packed_type, &bytes).lines().map(|inner| format!("{indent}{inner}")));
+            let bytes: Vec<u8> = source
+                .by_ref()
+                .map_while(|line| line.trim().trim_end_matches(',').parse().ok())
+                .collect();
+            lines.extend(
+                unpack(&packed_type, &bytes)
+                    .lines()
+                    .map(|inner| format!("{indent}{inner}")),
+            );
             continue;
         }
         let empty = ["None,", "[],", "{},", "\"\",", "false,", "0,", "0.0,"];
-        let is_empty = trimmed.split_once(": ").is_some_and(|(_, value)| empty.contains(&value));
+        let is_empty = trimmed
+            .split_once(": ")
+            .is_some_and(|(_, value)| empty.contains(&value));
         if !(is_empty || ["),", "},", "],", "}", ")", "]"].contains(&trimmed)) {
-            lines.push(line.replace("Some(", "").trim_end_matches(['(', '{', '[', ',', ' ']).to_owned());
+            lines.push(
+                line.replace("Some(", "")
+                    .trim_end_matches(['(', '{', '[', ',', ' '])
+                    .to_owned(),
+            );
         }
     }
     lines.join("\n")
@@ -90,15 +108,26 @@ pub(crate) fn target(address: &str, cluster: &str, via: Via) -> Endpoint {
 }
 
 fn mtls(id: &ServicePortId, cluster: &str, expect: ExpectedPeer) -> Via {
-    Via::Mtls { sni: id.sni(), trust_domain: domain(cluster), expect }
+    Via::Mtls {
+        sni: id.sni(),
+        trust_domain: domain(cluster),
+        expect,
+    }
 }
 
 fn gateway_in(cluster: &str) -> ExpectedPeer {
-    ExpectedPeer::OneOf(BTreeSet::from([format!("spiffe://{cluster}.lab/isthmus/gateway").parse().unwrap()]))
+    ExpectedPeer::OneOf(BTreeSet::from([format!(
+        "spiffe://{cluster}.lab/isthmus/gateway"
+    )
+    .parse()
+    .unwrap()]))
 }
 
 pub(crate) fn id(service: &str, port: u16) -> ServicePortId {
-    ServicePortId { service: service.parse().unwrap(), port: port.try_into().unwrap() }
+    ServicePortId {
+        service: service.parse().unwrap(),
+        port: port.try_into().unwrap(),
+    }
 }
 
 /// A service with local endpoints in the first priority, and the gateways of `west` and an Envoy of `south` after them.
@@ -106,7 +135,11 @@ pub(crate) fn id(service: &str, port: u16) -> ServicePortId {
 fn echo(id: &ServicePortId) -> PortEndpoints {
     let group = |targets| Priority { endpoints: targets };
     let west = || mtls(id, "west", gateway_in("west"));
-    let south = mtls(id, "south", ExpectedPeer::AnyOfNamespace("demo".parse().unwrap()));
+    let south = mtls(
+        id,
+        "south",
+        ExpectedPeer::AnyOfNamespace("demo".parse().unwrap()),
+    );
     PortEndpoints {
         vip: vec!["240.240.0.1".parse().unwrap(), "fd69::1".parse().unwrap()],
 
@@ -140,17 +173,31 @@ pub(crate) fn config() -> Clusterset {
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: true,
         app,
-        priorities: vec![Priority { endpoints: vec![target(address, "east", Via::Plain)] }].into(),
+        priorities: vec![Priority {
+            endpoints: vec![target(address, "east", Via::Plain)],
+        }]
+        .into(),
     };
     let demo = id("demo/echo", 80);
     let egress = BTreeMap::from([
         (demo.clone(), echo(&demo)),
-        (id("demo/echo", 8080), plain("10.0.0.1:8080", "240.240.0.1", AppProtocol::Http)),
-        (id("data/db", 5432), plain("10.0.0.9:5432", "240.240.0.2", AppProtocol::Tcp)),
+        (
+            id("demo/echo", 8080),
+            plain("10.0.0.1:8080", "240.240.0.1", AppProtocol::Http),
+        ),
+        (
+            id("data/db", 5432),
+            plain("10.0.0.9:5432", "240.240.0.2", AppProtocol::Tcp),
+        ),
         // Invalid: the VIP of another service. It must not affect the routes of that service.
-        (id("demo/zz", 80), plain("10.0.0.1:8080", "240.240.0.1", AppProtocol::Http)),
+        (
+            id("demo/zz", 80),
+            plain("10.0.0.1:8080", "240.240.0.1", AppProtocol::Http),
+        ),
     ]);
-    let cluster_domains = ["east", "south", "west"].map(|name| (domain(name), name.parse().unwrap())).into();
+    let cluster_domains = ["east", "south", "west"]
+        .map(|name| (domain(name), name.parse().unwrap()))
+        .into();
     let scope = ExportScope::Clusters(BTreeSet::from(["west".parse().unwrap()]));
     let ingress = BTreeMap::from([(
         id("demo/shop", 443),
@@ -165,22 +212,42 @@ pub(crate) fn config() -> Clusterset {
             traits: Default::default(),
         },
     )]);
-    let imports = egress.into_iter().map(|(id, port)| (id, ImportedPort::new(port).into())).collect();
-    let trust = Trust { cluster_domains, ..Trust::new("east".parse().unwrap(), domain("east")) };
-    Clusterset { exports: ingress, imports, ..Clusterset::new(trust) }
+    let imports = egress
+        .into_iter()
+        .map(|(id, port)| (id, ImportedPort::new(port).into()))
+        .collect();
+    let trust = Trust {
+        cluster_domains,
+        ..Trust::new("east".parse().unwrap(), domain("east"))
+    };
+    Clusterset {
+        exports: ingress,
+        imports,
+        ..Clusterset::new(trust)
+    }
 }
 
 fn ports() -> Ports {
-    config().imports.into_iter().map(|(id, import)| (id, import.port.clone())).collect()
+    config()
+        .imports
+        .into_iter()
+        .map(|(id, import)| (id, import.port.clone()))
+        .collect()
 }
 
 /// The cluster of `demo/echo:80` with these endpoints.
 pub(crate) fn cluster(port: &PortEndpoints) -> Cluster {
     let id = id("demo/echo", 80);
-    let config =
-        Clusterset { imports: [(id.clone(), ImportedPort::new(port.clone()).into())].into(), ..config() };
-    let node =
-        NodeInfo { id: "a".to_owned(), version: None, has_telemetry: false, meta: NodeMeta::default() };
+    let config = Clusterset {
+        imports: [(id.clone(), ImportedPort::new(port.clone()).into())].into(),
+        ..config()
+    };
+    let node = NodeInfo {
+        id: "a".to_owned(),
+        version: None,
+        has_telemetry: false,
+        meta: NodeMeta::default(),
+    };
     fresh_snapshot(&config, &node)
         .resources(ResourceType::Cluster)
         .get(&id.envoy_cluster())
@@ -199,7 +266,10 @@ fn cluster_verifies_targets_by_their_own_trust_domain() {
 #[test]
 fn assignment_has_no_priority_gaps_or_duplicate_addresses() {
     let id = id("demo/echo", 80);
-    insta::assert_snapshot!(render(&endpoint::assignment(id.envoy_cluster(), &echo(&id))));
+    insta::assert_snapshot!(render(&endpoint::assignment(
+        id.envoy_cluster(),
+        &echo(&id)
+    )));
 }
 
 #[test]
@@ -221,7 +291,10 @@ fn route_domains_are_unique() {
 #[test]
 fn tcp_listeners_bind_vips_only_on_request() {
     let listeners = |bind| -> Vec<_> {
-        ports().iter().flat_map(|(id, port)| outbound::tcp_listeners(id, port, bind)).collect()
+        ports()
+            .iter()
+            .flat_map(|(id, port)| outbound::tcp_listeners(id, port, bind))
+            .collect()
     };
     insta::assert_snapshot!(render(&listeners(true)));
     let unbound = listeners(false);
@@ -240,10 +313,17 @@ fn inbound(service: &str) -> Inbound {
 
 #[test]
 fn inbound_listener_allows_only_clients_in_scope() {
-    insta::assert_snapshot!(render(&inbound::listener(&config(), &inbound("shop"), None)));
+    insta::assert_snapshot!(render(&inbound::listener(
+        &config(),
+        &inbound("shop"),
+        None
+    )));
     let not_exported = render(&inbound::listener(&config(), &inbound("secret"), None));
     // An RBAC filter without policies denies all clients.
-    assert!(not_exported.contains("Rbac") && !not_exported.contains("policies"), "{not_exported}");
+    assert!(
+        not_exported.contains("Rbac") && !not_exported.contains("policies"),
+        "{not_exported}"
+    );
 }
 
 #[test]
@@ -251,10 +331,23 @@ fn resources_depend_on_node_settings() {
     let names = |meta: NodeMeta| {
         let snapshot = fresh_snapshot(
             &config(),
-            &NodeInfo { id: "a".to_owned(), version: None, has_telemetry: false, meta },
+            &NodeInfo {
+                id: "a".to_owned(),
+                version: None,
+                has_telemetry: false,
+                meta,
+            },
         );
-        let names = |kind| snapshot.resources(kind).iter().map(|(name, _)| name.clone()).collect::<Vec<_>>();
-        ResourceType::ALL.map(|kind| format!("{}: {}", kind.short_name(), names(kind).join(" "))).join("\n")
+        let names = |kind| {
+            snapshot
+                .resources(kind)
+                .iter()
+                .map(|(name, _)| name.clone())
+                .collect::<Vec<_>>()
+        };
+        ResourceType::ALL
+            .map(|kind| format!("{}: {}", kind.short_name(), names(kind).join(" ")))
+            .join("\n")
     };
     insta::assert_snapshot!(names(NodeMeta::default()), @r"
     cds: outbound|5432||db.data.svc.clusterset.local outbound|8080||echo.demo.svc.clusterset.local outbound|80||echo.demo.svc.clusterset.local outbound|80||zz.demo.svc.clusterset.local linger_timer
@@ -283,7 +376,10 @@ fn equal_configurations_have_equal_versions() {
         id: "a".to_owned(),
         version: None,
         has_telemetry: false,
-        meta: NodeMeta { inbound: vec![inbound("shop")], ..NodeMeta::default() },
+        meta: NodeMeta {
+            inbound: vec![inbound("shop")],
+            ..NodeMeta::default()
+        },
     };
     let expected = fresh_snapshot(&config(), &node);
     for _ in 0..20 {
@@ -304,7 +400,9 @@ fn encode(encoder: &mut Encoder, config: &Clusterset, node: &NodeInfo) -> Snapsh
 /// Applies one of several kinds of change to one of the ports.
 fn change(config: &mut Clusterset, kind: u8, port: usize) {
     let keys: Vec<_> = config.imports.keys().cloned().collect();
-    let Some(id) = keys.get(port % keys.len().max(1)) else { return *config = self::config() };
+    let Some(id) = keys.get(port % keys.len().max(1)) else {
+        return *config = self::config();
+    };
     let port = &mut Arc::make_mut(config.imports.get_mut(id).unwrap()).port;
     match kind {
         0 => drop(config.imports.remove(id)),
@@ -350,27 +448,55 @@ fn secrets_separate_trust_domains_and_omit_invalid_cas() {
     let mut config = config();
     Arc::make_mut(&mut config.trust).bundles = BTreeMap::from([
         bundle("east", vec![east.ca_certificate()]),
-        bundle("west", vec![CaCertificate(vec![1, 2, 3]), west.ca_certificate()]),
+        bundle(
+            "west",
+            vec![CaCertificate(vec![1, 2, 3]), west.ca_certificate()],
+        ),
         bundle("south", vec![CaCertificate(b"not a certificate".to_vec())]),
         bundle("north", Vec::new()),
     ]);
     let issuer = LocalCa::new(Arc::clone(&east), Duration::from_secs(600));
-    let identity = issuer.issue_identity(&"spiffe://east.lab/ns/demo/sa/client".parse().unwrap()).unwrap();
+    let identity = issuer
+        .issue_identity(&"spiffe://east.lab/ns/demo/sa/client".parse().unwrap())
+        .unwrap();
     let secrets: Vec<_> = secret::certificates(&identity)
         .into_iter()
         .chain(secret::validation_contexts(&config.trust))
         .collect();
     let names: Vec<&str> = secrets.iter().map(|secret| secret.name.as_str()).collect();
     let id = "spiffe://east.lab/ns/demo/sa/client";
-    assert_eq!(names, ["default", id, "spiffe://east.lab", "ROOTCA", "spiffe://west.lab", "ALL"]);
+    assert_eq!(
+        names,
+        [
+            "default",
+            id,
+            "spiffe://east.lab",
+            "ROOTCA",
+            "spiffe://west.lab",
+            "ALL"
+        ]
+    );
     let trust_domains = |secret: &tls::Secret| {
         let Some(tls::secret::Type::ValidationContext(context)) = &secret.r#type else {
             panic!("{secret:?}")
         };
-        assert!(context.trusted_ca.is_none(), "there is no common list of trusted CAs");
-        let config = context.custom_validator_config.as_ref().unwrap().typed_config.as_ref().unwrap();
+        assert!(
+            context.trusted_ca.is_none(),
+            "there is no common list of trusted CAs"
+        );
+        let config = context
+            .custom_validator_config
+            .as_ref()
+            .unwrap()
+            .typed_config
+            .as_ref()
+            .unwrap();
         let config = tls::SpiffeCertValidatorConfig::decode(config.value.as_slice()).unwrap();
-        config.trust_domains.into_iter().map(|domain| domain.name).collect::<Vec<_>>()
+        config
+            .trust_domains
+            .into_iter()
+            .map(|domain| domain.name)
+            .collect::<Vec<_>>()
     };
     assert_eq!(trust_domains(&secrets[2]), ["east.lab"]);
     assert_eq!(trust_domains(&secrets[3]), ["east.lab"]);

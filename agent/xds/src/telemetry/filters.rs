@@ -50,38 +50,59 @@ impl Pod {
             .port_services
             .as_ref()
             .map(|ports| extension(CONNECTION_FILTER, &connection_filter(ports, &self.services)));
-        let filters = connection.into_iter().chain([extension(SCRAPE_FILTER, &self.script())]);
-        filters.map(|filter| (filter.name.clone(), Resource::new(&filter))).collect()
+        let filters = connection
+            .into_iter()
+            .chain([extension(SCRAPE_FILTER, &self.script())]);
+        filters
+            .map(|filter| (filter.name.clone(), Resource::new(&filter)))
+            .collect()
     }
 
     /// The types of the values allow no quotes or backslashes.
     fn script(&self) -> Lua {
-        let id = self.id.as_ref().map(ToString::to_string).unwrap_or_default();
-        let clusters: String =
-            self.clusters.iter().map(|(domain, cluster)| format!("['{domain}']='{cluster}',")).collect();
+        let id = self
+            .id
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        let clusters: String = self
+            .clusters
+            .iter()
+            .map(|(domain, cluster)| format!("['{domain}']='{cluster}',"))
+            .collect();
         let constants = format!(
             "local OWN, OWN_ID, CLUSTERS, IS_WAYPOINT = 'description={}', '{id}', {{{clusters}}}, {}",
             self.description, self.is_waypoint
         );
         Lua {
-            default_source_code: Some(inline(format!("{constants} {}", include_str!("labels.lua")))),
+            default_source_code: Some(inline(format!(
+                "{constants} {}",
+                include_str!("labels.lua")
+            ))),
             ..Lua::default()
         }
     }
 }
 
 /// The port decides the service, unless the SNI names another one of the pod.
-fn connection_filter(port_services: &BTreeMap<u16, ServiceId>, services: &BTreeSet<ServiceId>) -> Config {
-    let ports =
-        port_services.iter().map(|(port, service)| format!("{port}:'{}'", Domain::Cluster.host(service)));
-    let by_port = format!("%CEL({{{}}}[destination.port])%", ports.collect::<Vec<_>>().join(","));
-
-    let hosts = services
+fn connection_filter(
+    port_services: &BTreeMap<u16, ServiceId>,
+    services: &BTreeSet<ServiceId>,
+) -> Config {
+    let ports = port_services
         .iter()
-        .take(MAX_SERVICES)
-        .flat_map(|service| [Domain::Cluster, Domain::Clusterset].map(|domain| domain.host(service)));
-    let by_sni = hosts
-        .map(|host| format!("%CEL(connection.requested_server_name.endsWith('_.{host}') ? '{host}' : '')%"));
+        .map(|(port, service)| format!("{port}:'{}'", Domain::Cluster.host(service)));
+    let by_port = format!(
+        "%CEL({{{}}}[destination.port])%",
+        ports.collect::<Vec<_>>().join(",")
+    );
+
+    let hosts = services.iter().take(MAX_SERVICES).flat_map(|service| {
+        [Domain::Cluster, Domain::Clusterset].map(|domain| domain.host(service))
+    });
+    let by_sni = hosts.map(|host| {
+        format!("%CEL(connection.requested_server_name.endsWith('_.{host}') ? '{host}' : '')%")
+    });
     Config {
         on_new_connection: [by_port]
             .into_iter()

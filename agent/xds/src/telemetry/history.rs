@@ -61,13 +61,15 @@ impl History {
             (Some(settings), true) => {
                 self.accepted.retain(|earlier| *earlier != settings);
                 self.accepted.push(settings);
-                self.accepted.drain(..self.accepted.len().saturating_sub(MAX_VERSIONS));
+                self.accepted
+                    .drain(..self.accepted.len().saturating_sub(MAX_VERSIONS));
                 true
             }
             (Some(settings), false) => {
                 self.rejection = Rejection::Settings(settings.into());
                 // The first listeners must work, if necessary without telemetry.
-                self.accepted.resize_with(self.accepted.len().max(1), Settings::default);
+                self.accepted
+                    .resize_with(self.accepted.len().max(1), Settings::default);
                 true
             }
             (None, true) if self.rejection == Rejection::Listeners => {
@@ -95,10 +97,13 @@ impl History {
             .iter()
             .flat_map(|version| version.split(' '))
             .filter_map(|word| word.strip_prefix(PREFIX));
-        let held = texts.filter(|text| text.len() <= MAX_RESTORED).find_map(|text| {
-            let held: Vec<Settings> = serde_json::from_slice(&BASE64.decode(text).ok()?).ok()?;
-            (1..=MAX_VERSIONS).contains(&held.len()).then_some(held)
-        });
+        let held = texts
+            .filter(|text| text.len() <= MAX_RESTORED)
+            .find_map(|text| {
+                let held: Vec<Settings> =
+                    serde_json::from_slice(&BASE64.decode(text).ok()?).ok()?;
+                (1..=MAX_VERSIONS).contains(&held.len()).then_some(held)
+            });
         let Some(held) = held else { return false };
         self.accepted = held;
         self.update_id();
@@ -114,11 +119,19 @@ impl History {
     pub(super) fn version_suffix(&self) -> String {
         let (settings, state) = match (&self.candidate, self.accepted.is_empty()) {
             (Some(first), true) => (std::slice::from_ref(first), ""),
-            (candidate, _) => {
-                (self.accepted.as_slice(), if candidate.is_some() { " validating" } else { "" })
-            }
+            (candidate, _) => (
+                self.accepted.as_slice(),
+                if candidate.is_some() {
+                    " validating"
+                } else {
+                    ""
+                },
+            ),
         };
-        format!(" {PREFIX}{}{state}", BASE64.encode(serde_json::to_vec(settings).unwrap_or_default()))
+        format!(
+            " {PREFIX}{}{state}",
+            BASE64.encode(serde_json::to_vec(settings).unwrap_or_default())
+        )
     }
 
     /// Equal for histories with the same listeners.
@@ -127,7 +140,8 @@ impl History {
     }
 
     fn update_id(&mut self) {
-        let text = serde_json::to_string(&(self.versions(), self.version_suffix())).unwrap_or_default();
+        let text =
+            serde_json::to_string(&(self.versions(), self.version_suffix())).unwrap_or_default();
         self.id = Resource::new(&text).version;
     }
 }

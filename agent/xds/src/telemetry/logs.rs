@@ -17,12 +17,24 @@ const FIELDS: [(&str, &str, bool); 20] = [
     ("response_code", "%RESPONSE_CODE%", false),
     ("response_flags", "%RESPONSE_FLAGS%", false),
     ("response_code_details", "%RESPONSE_CODE_DETAILS%", false),
-    ("connection_termination_details", "%CONNECTION_TERMINATION_DETAILS%", false),
-    ("upstream_transport_failure_reason", "%UPSTREAM_TRANSPORT_FAILURE_REASON%", true),
+    (
+        "connection_termination_details",
+        "%CONNECTION_TERMINATION_DETAILS%",
+        false,
+    ),
+    (
+        "upstream_transport_failure_reason",
+        "%UPSTREAM_TRANSPORT_FAILURE_REASON%",
+        true,
+    ),
     ("bytes_received", "%BYTES_RECEIVED%", false),
     ("bytes_sent", "%BYTES_SENT%", false),
     ("duration", "%DURATION%", false),
-    ("upstream_service_time", "%RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)%", false),
+    (
+        "upstream_service_time",
+        "%RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)%",
+        false,
+    ),
     ("x_forwarded_for", "%REQ(X-FORWARDED-FOR)%", true),
     ("user_agent", "%REQ(USER-AGENT)%", true),
     ("request_id", "%REQ(X-REQUEST-ID)%", true),
@@ -30,8 +42,16 @@ const FIELDS: [(&str, &str, bool); 20] = [
     ("upstream_host", "%UPSTREAM_HOST%", true),
     ("upstream_cluster", "%UPSTREAM_CLUSTER%", false),
     ("upstream_local_address", "%UPSTREAM_LOCAL_ADDRESS%", false),
-    ("downstream_local_address", "%DOWNSTREAM_LOCAL_ADDRESS%", false),
-    ("downstream_remote_address", "%DOWNSTREAM_REMOTE_ADDRESS%", false),
+    (
+        "downstream_local_address",
+        "%DOWNSTREAM_LOCAL_ADDRESS%",
+        false,
+    ),
+    (
+        "downstream_remote_address",
+        "%DOWNSTREAM_REMOTE_ADDRESS%",
+        false,
+    ),
     ("requested_server_name", "%REQUESTED_SERVER_NAME%", false),
     ("route_name", "%ROUTE_NAME%", false),
 ];
@@ -56,12 +76,23 @@ pub(super) fn loggers(
     end: AccessLogType,
 ) -> impl Iterator<Item = AccessLog> {
     signals.logs.iter().map(move |log| {
-        let filter = log.filter.as_deref().map(expression).into_iter().fold(at(&[end]), both);
+        let filter = log
+            .filter
+            .as_deref()
+            .map(expression)
+            .into_iter()
+            .fold(at(&[end]), both);
         match (&log.collector, &log.format) {
-            (Some(collector), format) => logger("otlp", filter, &otlp(collector, format, settings, client)),
+            (Some(collector), format) => {
+                logger("otlp", filter, &otlp(collector, format, settings, client))
+            }
             (None, format) => {
                 let text = line(format).map(|line| Format::TextFormatSource(inline(line + "\n")));
-                logger("stdout", filter, &stdout(text.unwrap_or_else(|| json(fields(format, client)))))
+                logger(
+                    "stdout",
+                    filter,
+                    &stdout(text.unwrap_or_else(|| json(fields(format, client)))),
+                )
             }
         }
     })
@@ -69,28 +100,38 @@ pub(super) fn loggers(
 
 /// `None` for a structured format.
 fn line(format: &LogFormat) -> Option<String> {
-    let LogFormat::Text(custom) = format else { return None };
-    let add = |line, (_, value, is_quoted): &(_, &str, bool)| {
-        if *is_quoted { format!("{line} \"{value}\"") } else { format!("{line} {value}") }
+    let LogFormat::Text(custom) = format else {
+        return None;
     };
-    Some(
-        custom.as_ref().map_or_else(
-            || FIELDS.iter().fold(LINE_START.to_owned(), add),
-            |line| line.trim_end().to_owned(),
-        ),
-    )
+    let add = |line, (_, value, is_quoted): &(_, &str, bool)| {
+        if *is_quoted {
+            format!("{line} \"{value}\"")
+        } else {
+            format!("{line} {value}")
+        }
+    };
+    Some(custom.as_ref().map_or_else(
+        || FIELDS.iter().fold(LINE_START.to_owned(), add),
+        |line| line.trim_end().to_owned(),
+    ))
 }
 
 fn fields<'a>(format: &'a LogFormat, client: &'a str) -> Vec<(&'a str, &'a str)> {
     match format {
         LogFormat::Text(_) => Vec::new(),
         LogFormat::Fields(custom) if custom.is_empty() => {
-            let more = MORE_FIELDS.map(|(name, value)| (name, if value == PEER { client } else { value }));
-            FIELDS.into_iter().map(|(name, value, _)| (name, value)).chain(more).collect()
+            let more =
+                MORE_FIELDS.map(|(name, value)| (name, if value == PEER { client } else { value }));
+            FIELDS
+                .into_iter()
+                .map(|(name, value, _)| (name, value))
+                .chain(more)
+                .collect()
         }
-        LogFormat::Fields(custom) => {
-            custom.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
-        }
+        LogFormat::Fields(custom) => custom
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()))
+            .collect(),
     }
 }
 
@@ -100,11 +141,16 @@ fn otlp(
     settings: &Settings,
     client: &str,
 ) -> OpenTelemetryAccessLogConfig {
-    let text = |value: &str| AnyValue { string_value: Some(value.to_owned()) };
+    let text = |value: &str| AnyValue {
+        string_value: Some(value.to_owned()),
+    };
     let list = |pairs: Vec<(&str, &str)>| KeyValueList {
         values: pairs
             .into_iter()
-            .map(|(key, value)| KeyValue { key: key.to_owned(), value: Some(text(value)) })
+            .map(|(key, value)| KeyValue {
+                key: key.to_owned(),
+                value: Some(text(value)),
+            })
             .collect(),
     };
     let service = settings.service_name();
@@ -113,7 +159,10 @@ fn otlp(
         body: line(format).as_deref().map(text),
         attributes: Some(list(fields(format, client))),
         resource_attributes: Some(list(
-            settings.tags().chain([("service.name", service.as_str())]).collect(),
+            settings
+                .tags()
+                .chain([("service.name", service.as_str())])
+                .collect(),
         )),
         log_name: "access_log".to_owned(),
         grpc_service,

@@ -55,16 +55,34 @@ enum Outcome {
 pub(super) fn http(enabled: &Enabled, to: Destination) -> Option<AccessLog> {
     let stat = |metric, name| stat(enabled, metric, name, to, Outcome::Response);
     let histograms = [
-        (Metric::RequestDuration, "request_duration_milliseconds", "%DURATION%"),
-        (Metric::RequestSize, "request_bytes", "%DOWNSTREAM_WIRE_BYTES_RECEIVED%"),
-        (Metric::ResponseSize, "response_bytes", "%DOWNSTREAM_WIRE_BYTES_SENT%"),
+        (
+            Metric::RequestDuration,
+            "request_duration_milliseconds",
+            "%DURATION%",
+        ),
+        (
+            Metric::RequestSize,
+            "request_bytes",
+            "%DOWNSTREAM_WIRE_BYTES_RECEIVED%",
+        ),
+        (
+            Metric::ResponseSize,
+            "response_bytes",
+            "%DOWNSTREAM_WIRE_BYTES_SENT%",
+        ),
     ];
     let histograms = histograms.into_iter().filter_map(|(metric, name, value)| {
-        Some(Histogram { stat: Some(stat(metric, name)?), value_format: value.to_owned() })
+        Some(Histogram {
+            stat: Some(stat(metric, name)?),
+            value_format: value.to_owned(),
+        })
     });
     let config = Config {
         stats_scope: Some(scope("http", 1)),
-        counters: stat(Metric::RequestCount, "requests_total").map(one).into_iter().collect(),
+        counters: stat(Metric::RequestCount, "requests_total")
+            .map(one)
+            .into_iter()
+            .collect(),
         histograms: histograms.collect(),
         gauges: Vec::new(),
     };
@@ -73,54 +91,86 @@ pub(super) fn http(enabled: &Enabled, to: Destination) -> Option<AccessLog> {
 
 /// The loggers for connections. Every `interval`, Envoy logs the total of an open connection, not a difference. So its bytes are in a
 /// gauge until it ends, and `labels.lua` adds the gauges to the counter.
-pub(super) fn tcp(enabled: &Enabled, to: Destination, interval: Duration) -> impl Iterator<Item = AccessLog> {
+pub(super) fn tcp(
+    enabled: &Enabled,
+    to: Destination,
+    interval: Duration,
+) -> impl Iterator<Item = AccessLog> {
     let connections = |metric, name| stat(enabled, metric, name, to, Outcome::Connection).map(one);
     let bytes = || {
         let both = [
             (Metric::TcpSentBytes, "tcp_sent_bytes_total", "%BYTES_SENT%"),
-            (Metric::TcpReceivedBytes, "tcp_received_bytes_total", "%BYTES_RECEIVED%"),
+            (
+                Metric::TcpReceivedBytes,
+                "tcp_received_bytes_total",
+                "%BYTES_RECEIVED%",
+            ),
         ];
         both.into_iter().filter_map(|(metric, name, value)| {
             Some((stat(enabled, metric, name, to, Outcome::None)?, value))
         })
     };
-    let add =
-        |stat, value: &str| Counter { stat: Some(stat), value_format: value.to_owned(), value_fixed: None };
+    let add = |stat, value: &str| Counter {
+        stat: Some(stat),
+        value_format: value.to_owned(),
+        value_fixed: None,
+    };
     let set = |mut stat: Stat, value: &str, log_type: AccessLogType| {
         stat.name += "_open";
-        stat.tags.push(Tag { name: "_connection".to_owned(), value_format: "%CONNECTION_ID%".to_owned() });
+        stat.tags.push(Tag {
+            name: "_connection".to_owned(),
+            value_format: "%CONNECTION_ID%".to_owned(),
+        });
         Gauge {
             stat: Some(stat),
             value_format: value.to_owned(),
-            set: Some(gauge::Set { log_type: log_type.into() }),
+            set: Some(gauge::Set {
+                log_type: log_type.into(),
+            }),
         }
     };
     let log = |filter, counters, gauges| {
         non_empty(
             filter,
-            &Config { stats_scope: Some(scope("tcp", 4)), counters, gauges, histograms: Vec::new() },
+            &Config {
+                stats_scope: Some(scope("tcp", 4)),
+                counters,
+                gauges,
+                histograms: Vec::new(),
+            },
         )
     };
     let opened = connections(Metric::TcpOpenedConnections, "tcp_connections_opened_total");
     let closed = connections(Metric::TcpClosedConnections, "tcp_connections_closed_total");
     [
-        log(at(&[TcpUpstreamConnected]), opened.into_iter().collect(), Vec::new()),
+        log(
+            at(&[TcpUpstreamConnected]),
+            opened.into_iter().collect(),
+            Vec::new(),
+        ),
         // Adding 0 keeps the counter from expiring.
         log(
             at(&[TcpPeriodic]),
             bytes().map(|(stat, _)| add(stat, ZERO)).collect(),
-            bytes().map(|(stat, value)| set(stat, value, TcpPeriodic)).collect(),
+            bytes()
+                .map(|(stat, value)| set(stat, value, TcpPeriodic))
+                .collect(),
         ),
         log(
             at(&[TcpConnectionEnd]),
-            bytes().map(|(stat, value)| add(stat, value)).chain(closed).collect(),
+            bytes()
+                .map(|(stat, value)| add(stat, value))
+                .chain(closed)
+                .collect(),
             Vec::new(),
         ),
         // Shorter connections have no gauges. Timers can fire a little early.
         log(
             both(at(&[TcpConnectionEnd]), lasted(interval * 9 / 10)),
             Vec::new(),
-            bytes().map(|(stat, _)| set(stat, ZERO, TcpConnectionEnd)).collect(),
+            bytes()
+                .map(|(stat, _)| set(stat, ZERO, TcpConnectionEnd))
+                .collect(),
         ),
     ]
     .into_iter()
@@ -128,7 +178,13 @@ pub(super) fn tcp(enabled: &Enabled, to: Destination, interval: Duration) -> imp
 }
 
 /// `None` if the metric is disabled.
-fn stat(enabled: &Enabled, metric: Metric, name: &str, to: Destination, outcome: Outcome) -> Option<Stat> {
+fn stat(
+    enabled: &Enabled,
+    metric: Metric,
+    name: &str,
+    to: Destination,
+    outcome: Outcome,
+) -> Option<Stat> {
     let overrides = enabled.get(&metric)?;
     let custom = overrides.iter().filter_map(|(name, expression)| {
         Some(Tag {
@@ -136,25 +192,51 @@ fn stat(enabled: &Enabled, metric: Metric, name: &str, to: Destination, outcome:
             value_format: format!("%CEL({}):{MAX_VALUE}%", printable(expression.as_ref()?)),
         })
     });
-    let key = Tag { name: "_key".to_owned(), value_format: key(overrides, to, outcome) };
-    Some(Stat { name: name.to_owned(), tags: [key].into_iter().chain(custom).collect() })
+    let key = Tag {
+        name: "_key".to_owned(),
+        value_format: key(overrides, to, outcome),
+    };
+    Some(Stat {
+        name: name.to_owned(),
+        tags: [key].into_iter().chain(custom).collect(),
+    })
 }
 
 /// A command operator has one line, and prints any type. Envoy's CEL lacks `string()`, which Istio's examples put around a number.
 fn printable(expression: &str) -> String {
-    let inner = expression.strip_prefix("string(").and_then(|rest| rest.strip_suffix(')'));
-    inner.filter(|inner| !inner.contains(['(', ')'])).unwrap_or(expression).replace(['\r', '\n'], " ")
+    let inner = expression
+        .strip_prefix("string(")
+        .and_then(|rest| rest.strip_suffix(')'));
+    inner
+        .filter(|inner| !inner.contains(['(', ')']))
+        .unwrap_or(expression)
+        .replace(['\r', '\n'], " ")
 }
 
 /// The format that `labels.lua` and `envoy_stats/standard.rs` parse: reporter, overridden labels, flags, status, gRPC status, service, and the peer's identity and
 /// subject. It has nothing that a client without a valid certificate can choose.
 fn key(overrides: &TagOverrides, to: Destination, outcome: Outcome) -> String {
     let overridden: String = overrides.keys().flat_map(|name| [name, ","]).collect();
-    let unless_overridden = |label, value| if overrides.contains_key(label) { "" } else { value };
-    let flags =
-        unless_overridden("response_flags", if outcome == Outcome::None { "-" } else { "%RESPONSE_FLAGS%" });
+    let unless_overridden = |label, value| {
+        if overrides.contains_key(label) {
+            ""
+        } else {
+            value
+        }
+    };
+    let flags = unless_overridden(
+        "response_flags",
+        if outcome == Outcome::None {
+            "-"
+        } else {
+            "%RESPONSE_FLAGS%"
+        },
+    );
     let (status, grpc) = match outcome {
-        Outcome::Response => (unless_overridden("response_code", "%RESPONSE_CODE%"), "%GRPC_STATUS_NUMBER%"),
+        Outcome::Response => (
+            unless_overridden("response_code", "%RESPONSE_CODE%"),
+            "%GRPC_STATUS_NUMBER%",
+        ),
         Outcome::Connection | Outcome::None => ("", ""),
     };
     let (reporter, peer) = match to {
@@ -167,15 +249,22 @@ fn key(overrides: &TagOverrides, to: Destination, outcome: Outcome) -> String {
             ('s', format!("{service};%UPSTREAM_PEER_URI_SAN%;{subject}"))
         }
         Destination::Blocked => ('s', format!("{BLOCKED};;")),
-        Destination::Application => {
-            ('d', [SERVICE, PRINCIPAL, SUBJECT].map(|key| format!("%FILTER_STATE({key}:PLAIN)%")).join(";"))
-        }
+        Destination::Application => (
+            'd',
+            [SERVICE, PRINCIPAL, SUBJECT]
+                .map(|key| format!("%FILTER_STATE({key}:PLAIN)%"))
+                .join(";"),
+        ),
     };
     format!("{reporter};{overridden};{flags};{status};{grpc};{peer}$")
 }
 
 fn one(stat: Stat) -> Counter {
-    Counter { stat: Some(stat), value_fixed: Some(1), ..Counter::default() }
+    Counter {
+        stat: Some(stat),
+        value_fixed: Some(1),
+        ..Counter::default()
+    }
 }
 
 /// All filter chains share the series and their limits.
@@ -191,12 +280,20 @@ fn scope(name: &str, counters: u32) -> Scope {
 }
 
 fn non_empty(filter: AccessLogFilter, config: &Config) -> Option<AccessLog> {
-    let is_empty = config.counters.is_empty() && config.histograms.is_empty() && config.gauges.is_empty();
+    let is_empty =
+        config.counters.is_empty() && config.histograms.is_empty() && config.gauges.is_empty();
     (!is_empty).then(|| logger("metrics", filter, config))
 }
 
 fn lasted(at_least: Duration) -> AccessLogFilter {
-    let value = RuntimeUInt32 { default_value: at_least.as_millis().try_into().unwrap_or(u32::MAX) };
-    let comparison = ComparisonFilter { op: Op::Ge.into(), value: Some(value) };
-    only(FilterSpecifier::DurationFilter(DurationFilter { comparison: Some(comparison) }))
+    let value = RuntimeUInt32 {
+        default_value: at_least.as_millis().try_into().unwrap_or(u32::MAX),
+    };
+    let comparison = ComparisonFilter {
+        op: Op::Ge.into(),
+        value: Some(value),
+    };
+    only(FilterSpecifier::DurationFilter(DurationFilter {
+        comparison: Some(comparison),
+    }))
 }

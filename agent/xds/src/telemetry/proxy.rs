@@ -29,7 +29,13 @@ impl InstrumentedListeners {
             let (versions, suffix) = (history.versions(), history.version_suffix());
             let instrumented = listeners.iter().map(|(name, listener)| {
                 let Resource { version, body } = instrument(listener, &versions);
-                (name.clone(), Resource { version: format!("{version}{suffix}").into(), body })
+                (
+                    name.clone(),
+                    Resource {
+                        version: format!("{version}{suffix}").into(),
+                        body,
+                    },
+                )
             });
             let instrumented = Arc::new(Resources::shared(instrumented.collect()));
             all.retain(|_, listeners| listeners.strong_count() > 0);
@@ -52,22 +58,34 @@ pub(crate) struct ProxyTelemetry {
 
 impl ProxyTelemetry {
     pub(crate) fn new(shared: Arc<InstrumentedListeners>) -> Self {
-        Self { shared, ..Self::default() }
+        Self {
+            shared,
+            ..Self::default()
+        }
     }
 
     /// Instruments the listeners of a snapshot, and adds what they refer to.
     pub(crate) fn apply(&mut self, proxy: Proxy<'_>, node: &NodeInfo, snapshot: &mut Snapshot) {
-        let (Some([client, server]), Some(namespace)) = (proxy.signals(), proxy.namespace) else { return };
+        let (Some([client, server]), Some(namespace)) = (proxy.signals(), proxy.namespace) else {
+            return;
+        };
         let (trust, workload) = (proxy.ir.trust(), proxy.info().unwrap_or_default());
-        self.history.propose(Settings::new(client, server, &workload, &trust.cluster));
-        self.listeners = self.shared.get(snapshot.resources(ResourceType::Listener), &self.history);
+        self.history
+            .propose(Settings::new(client, server, &workload, &trust.cluster));
+        self.listeners = self
+            .shared
+            .get(snapshot.resources(ResourceType::Listener), &self.history);
         *snapshot.resources_mut(ResourceType::Listener) = Resources::clone(&self.listeners);
 
         let account = node.meta.service_account.as_deref().unwrap_or_default();
         let (port_services, services) = match proxy.role {
             Role::Sidecar(Some(pod)) => (
                 Some(pod.port_services.clone()),
-                proxy.ir.services_of(pod).map(|id| id.service.clone()).collect(),
+                proxy
+                    .ir
+                    .services_of(pod)
+                    .map(|id| id.service.clone())
+                    .collect(),
             ),
             Role::Sidecar(None) => (Some(BTreeMap::new()), BTreeSet::new()),
             _ => (None, BTreeSet::new()),
@@ -80,22 +98,38 @@ impl ProxyTelemetry {
             id: SpiffeId::workload(&trust.trust_domain, namespace, account).ok(),
             clusters: trust.cluster_domains.clone(),
         };
-        snapshot.add(ResourceType::Extension, ResourceSet::clone(&self.filters.get(pod, Pod::filters)));
+        snapshot.add(
+            ResourceType::Extension,
+            ResourceSet::clone(&self.filters.get(pod, Pod::filters)),
+        );
         self.add_collectors(proxy.ir, snapshot);
     }
 
     fn add_collectors(&mut self, ir: &Ir, snapshot: &mut Snapshot) {
-        let collectors: BTreeSet<_> =
-            self.history.versions().into_iter().flat_map(Settings::collectors).collect();
-        let backend =
-            |collector: &Collector| ir.provider_backend(&ir.catalog.provider(&collector.service)?).cloned();
-        let collectors = collectors.into_iter().map(|collector| (collector.clone(), backend(collector)));
-        for (to, resources) in
-            self.collectors.update(collectors, |to, backend| collector::cluster(to, backend.as_ref()))
-        {
+        let collectors: BTreeSet<_> = self
+            .history
+            .versions()
+            .into_iter()
+            .flat_map(Settings::collectors)
+            .collect();
+        let backend = |collector: &Collector| {
+            ir.provider_backend(&ir.catalog.provider(&collector.service)?)
+                .cloned()
+        };
+        let collectors = collectors
+            .into_iter()
+            .map(|collector| (collector.clone(), backend(collector)));
+        for (to, resources) in self.collectors.update(collectors, |to, backend| {
+            collector::cluster(to, backend.as_ref())
+        }) {
             let (name, (cluster, endpoints)) = (collector::name(to), resources.as_ref().clone());
-            snapshot
-                .add(ResourceType::Endpoint, endpoints.map(|all| (name.clone(), all)).into_iter().collect());
+            snapshot.add(
+                ResourceType::Endpoint,
+                endpoints
+                    .map(|all| (name.clone(), all))
+                    .into_iter()
+                    .collect(),
+            );
             snapshot.add(ResourceType::Cluster, [(name, cluster)].into());
         }
     }

@@ -15,11 +15,18 @@ use crate::common::matcher::{OnMatch, TreeType, chain, exact, extension, nested,
 
 /// Replaces the conditions of the chains, and the default chain, by a matcher.
 pub(crate) fn use_matcher(listener: &mut Listener) {
-    let mut matcher = listener.filter_chain_matcher.take().unwrap_or_else(|| take_conditions(listener));
+    let mut matcher = listener
+        .filter_chain_matcher
+        .take()
+        .unwrap_or_else(|| take_conditions(listener));
     if let Some(default) = listener.default_filter_chain.take() {
         visit(
             &mut matcher,
-            &|matcher| _ = matcher.on_no_match.get_or_insert_with(|| chain(&default.name).into()),
+            &|matcher| {
+                _ = matcher
+                    .on_no_match
+                    .get_or_insert_with(|| chain(&default.name).into())
+            },
             &|_| {},
         );
         listener.filter_chains.push(default);
@@ -58,20 +65,36 @@ fn take_conditions(listener: &mut Listener) -> Matcher {
         if condition.server_names.is_empty() {
             hosts.others = on_match;
         } else {
-            hosts.named.push(DomainMatcher { domains: condition.server_names, on_match });
+            hosts.named.push(DomainMatcher {
+                domains: condition.server_names,
+                on_match,
+            });
         }
     }
     let any_port = ports.remove(&None).and_then(Hosts::select);
-    let ports: Vec<_> =
-        ports.into_iter().filter_map(|(port, hosts)| Some((port?.to_string(), hosts.select()?))).collect();
+    let ports: Vec<_> = ports
+        .into_iter()
+        .filter_map(|(port, hosts)| Some((port?.to_string(), hosts.select()?)))
+        .collect();
     let with_tls = if ports.is_empty() {
         any_port
     } else {
-        Some(nested(tree(&DestinationPortInput {}, exact(ports), any_port)))
+        Some(nested(tree(
+            &DestinationPortInput {},
+            exact(ports),
+            any_port,
+        )))
     };
     match with_tls {
-        Some(tls) => tree(&TransportProtocolInput {}, exact([("tls".to_owned(), tls)]), unconditional),
-        None => Matcher { matcher_type: None, on_no_match: unconditional.map(Box::new) },
+        Some(tls) => tree(
+            &TransportProtocolInput {},
+            exact([("tls".to_owned(), tls)]),
+            unconditional,
+        ),
+        None => Matcher {
+            matcher_type: None,
+            on_no_match: unconditional.map(Box::new),
+        },
     }
 }
 
@@ -80,8 +103,17 @@ impl Hosts {
         if self.named.is_empty() {
             return self.others;
         }
-        let names = extension("names", &ServerNameMatcher { domain_matchers: self.named });
-        Some(nested(tree(&ServerNameInput {}, TreeType::CustomMatch(names), self.others)))
+        let names = extension(
+            "names",
+            &ServerNameMatcher {
+                domain_matchers: self.named,
+            },
+        );
+        Some(nested(tree(
+            &ServerNameInput {},
+            TreeType::CustomMatch(names),
+            self.others,
+        )))
     }
 }
 
@@ -92,19 +124,35 @@ fn visit(matcher: &mut Matcher, on_matcher: &dyn Fn(&mut Matcher), on_leaf: &dyn
         Some(on_match::OnMatch::Matcher(nested)) => visit(nested, on_matcher, on_leaf),
         _ => on_leaf(selection),
     };
-    matcher.on_no_match.as_deref_mut().into_iter().for_each(child);
-    let Some(MatcherType::MatcherTree(tree)) = &mut matcher.matcher_type else { return };
+    matcher
+        .on_no_match
+        .as_deref_mut()
+        .into_iter()
+        .for_each(child);
+    let Some(MatcherType::MatcherTree(tree)) = &mut matcher.matcher_type else {
+        return;
+    };
     match &mut tree.tree_type {
         Some(TreeType::ExactMatchMap(entries) | TreeType::PrefixMatchMap(entries)) => {
             entries.map.values_mut().for_each(child)
         }
         Some(TreeType::CustomMatch(custom)) => {
-            let Some(custom) = &mut custom.typed_config else { return };
+            let Some(custom) = &mut custom.typed_config else {
+                return;
+            };
             edit(custom, |ranges: &mut IpMatcher| {
-                ranges.range_matchers.iter_mut().flat_map(|range| &mut range.on_match).for_each(child);
+                ranges
+                    .range_matchers
+                    .iter_mut()
+                    .flat_map(|range| &mut range.on_match)
+                    .for_each(child);
             });
             edit(custom, |names: &mut ServerNameMatcher| {
-                names.domain_matchers.iter_mut().flat_map(|name| &mut name.on_match).for_each(child);
+                names
+                    .domain_matchers
+                    .iter_mut()
+                    .flat_map(|name| &mut name.on_match)
+                    .for_each(child);
             });
         }
         None => {}

@@ -20,14 +20,19 @@ use crate::http::rules::fraction;
 
 pub(super) fn config(tracing: &Tracing, settings: &Settings) -> hcm::Tracing {
     let standard = settings.tags().filter(|(_, value)| !value.is_empty());
-    let standard = standard.map(|(name, value)| (name.to_owned(), SpanTag::Literal(value.to_owned())));
+    let standard =
+        standard.map(|(name, value)| (name.to_owned(), SpanTag::Literal(value.to_owned())));
     // Envoy drops an OpenTelemetry span that its own sampling did not select, even if the parent is sampled. So the tracer decides alone.
     let (sampling, provider) = match tracing.collector.protocol {
         CollectorProtocol::Zipkin => (tracing.sampling, zipkin(&tracing.collector)),
-        CollectorProtocol::OtlpGrpc | CollectorProtocol::OtlpHttp => (Share::ALL, otlp(tracing, settings)),
+        CollectorProtocol::OtlpGrpc | CollectorProtocol::OtlpHttp => {
+            (Share::ALL, otlp(tracing, settings))
+        }
     };
     hcm::Tracing {
-        random_sampling: Some(Percent { value: f64::from(sampling.millionths) / 10_000.0 }),
+        random_sampling: Some(Percent {
+            value: f64::from(sampling.millionths) / 10_000.0,
+        }),
         custom_tags: standard.chain(tracing.tags.clone()).map(tag).collect(),
         provider: Some(provider),
     }
@@ -42,13 +47,20 @@ fn zipkin(to: &Collector) -> Http {
         shared_span_context: Some(false),
         trace_context_option: TraceContextOption::UseB3WithW3cPropagation.into(),
     };
-    Http { name: "envoy.tracers.zipkin".to_owned(), typed_config: Some(any(&config)) }
+    Http {
+        name: "envoy.tracers.zipkin".to_owned(),
+        typed_config: Some(any(&config)),
+    }
 }
 
 fn otlp(tracing: &Tracing, settings: &Settings) -> Http {
-    let ratio = TraceIdRatioBasedSamplerConfig { sampling_percentage: Some(fraction(tracing.sampling)) };
-    let wrapped_sampler =
-        Some(extension("envoy.tracers.opentelemetry.samplers.trace_id_ratio_based", &ratio));
+    let ratio = TraceIdRatioBasedSamplerConfig {
+        sampling_percentage: Some(fraction(tracing.sampling)),
+    };
+    let wrapped_sampler = Some(extension(
+        "envoy.tracers.opentelemetry.samplers.trace_id_ratio_based",
+        &ratio,
+    ));
     let sampler = extension(
         "envoy.tracers.opentelemetry.samplers.parent_based",
         &ParentBasedSamplerConfig { wrapped_sampler },
@@ -60,18 +72,30 @@ fn otlp(tracing: &Tracing, settings: &Settings) -> Http {
         service_name: settings.service_name(),
         sampler: Some(sampler),
     };
-    Http { name: "envoy.tracers.opentelemetry".to_owned(), typed_config: Some(any(&config)) }
+    Http {
+        name: "envoy.tracers.opentelemetry".to_owned(),
+        typed_config: Some(any(&config)),
+    }
 }
 
 fn tag((tag, value): (String, SpanTag)) -> CustomTag {
     let value = match value {
         SpanTag::Literal(value) => custom_tag::Type::Literal(custom_tag::Literal { value }),
         SpanTag::Environment(name, default_value) => {
-            custom_tag::Type::Environment(custom_tag::Environment { name, default_value })
+            custom_tag::Type::Environment(custom_tag::Environment {
+                name,
+                default_value,
+            })
         }
         SpanTag::Header(name, default_value) => {
-            custom_tag::Type::RequestHeader(custom_tag::Header { name, default_value })
+            custom_tag::Type::RequestHeader(custom_tag::Header {
+                name,
+                default_value,
+            })
         }
     };
-    CustomTag { tag, r#type: Some(value) }
+    CustomTag {
+        tag,
+        r#type: Some(value),
+    }
 }

@@ -16,19 +16,28 @@ pub(super) fn retain_own(report: &mut TrafficReport, ir: &Ir, proxy: &str) {
         return;
     };
     let id = |pod: &Workload| {
-        WorkloadId::new(Some(ir.trust().cluster.clone()), pod.namespace.as_str(), &pod.info.name)
+        WorkloadId::new(
+            Some(ir.trust().cluster.clone()),
+            pod.namespace.as_str(),
+            &pod.info.name,
+        )
     };
     let running: BTreeSet<_> = node.pods.values().map(|pod| id(pod)).collect();
     // The last report about the pod of a Job arrives after its end.
     let ended = LazyCell::new(|| {
-        let on_node =
-            ir.workloads.iter().filter(|pod| !pod.topology.is_empty() && pod.topology == node.topology);
+        let on_node = ir
+            .workloads
+            .iter()
+            .filter(|pod| !pod.topology.is_empty() && pod.topology == node.topology);
         on_node.map(|pod| id(pod)).collect::<BTreeSet<_>>()
     });
     report.edges.retain(|edge, _| {
-        let has_end =
-            |own: &BTreeSet<WorkloadId>| own.contains(&edge.source) || own.contains(&edge.destination);
+        let has_end = |own: &BTreeSet<WorkloadId>| {
+            own.contains(&edge.source) || own.contains(&edge.destination)
+        };
         has_end(&running) || has_end(&ended)
     });
-    report.imports.retain(|import, _| is_known(&ir.clusterset, import));
+    report
+        .imports
+        .retain(|import, _| is_known(&ir.clusterset, import));
 }

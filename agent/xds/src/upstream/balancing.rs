@@ -5,7 +5,9 @@ use agent_envoy_api::envoy::config::core::v3::RuntimeDouble;
 use agent_envoy_api::envoy::r#type::v3::Percent;
 use agent_ir::Backend;
 use agent_policy::{Balancing, Domain, LocalityLb, Share, TrafficPolicy};
-use cds::{LbConfig, LbPolicy, LeastRequestLbConfig, RingHashLbConfig, RoundRobinLbConfig, SlowStartConfig};
+use cds::{
+    LbConfig, LbPolicy, LeastRequestLbConfig, RingHashLbConfig, RoundRobinLbConfig, SlowStartConfig,
+};
 
 use crate::common::messages::duration;
 
@@ -14,12 +16,17 @@ const MAX_RING_SIZE: u64 = 8_192;
 
 /// Selects the algorithm. Across clusters, both semantics use round robin and Maglev, which keep the weights of the clusters.
 pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
-    let (policy, is_as_in_istio) = (&backend.policy, backend.semantics.is_istio() && !backend.spans_clusters);
+    let (policy, is_as_in_istio) = (
+        &backend.policy,
+        backend.semantics.is_istio() && !backend.spans_clusters,
+    );
     let algorithm = match &policy.balancing {
         Some(Balancing::RoundRobin | Balancing::Passthrough) => LbPolicy::RoundRobin,
         Some(Balancing::LeastRequest) => LbPolicy::LeastRequest,
         Some(Balancing::Random) => LbPolicy::Random,
-        Some(Balancing::Hash(_)) if is_as_in_istio && policy.ring_size.is_some() => LbPolicy::RingHash,
+        Some(Balancing::Hash(_)) if is_as_in_istio && policy.ring_size.is_some() => {
+            LbPolicy::RingHash
+        }
         Some(Balancing::Hash(_)) => LbPolicy::Maglev,
         None if is_as_in_istio && !backend.port.sticky && !has_fixed_shares(backend) => {
             LbPolicy::LeastRequest
@@ -33,34 +40,52 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
             maximum_ring_size: Some(MAX_RING_SIZE),
         })),
         (LbPolicy::RoundRobin, slow_start_config @ Some(_)) => {
-            Some(LbConfig::RoundRobinLbConfig(RoundRobinLbConfig { slow_start_config }))
+            Some(LbConfig::RoundRobinLbConfig(RoundRobinLbConfig {
+                slow_start_config,
+            }))
         }
         (LbPolicy::LeastRequest, slow_start_config @ Some(_)) => {
-            Some(LbConfig::LeastRequestLbConfig(LeastRequestLbConfig { slow_start_config }))
+            Some(LbConfig::LeastRequestLbConfig(LeastRequestLbConfig {
+                slow_start_config,
+            }))
         }
         _ => None,
     };
 }
 
 /// Whether the weights of the endpoints stand for a TCP route or for `distribute`. `LEAST_REQUEST` would reduce those of busy endpoints.
-fn has_fixed_shares(Backend { id, port, policy, .. }: &Backend) -> bool {
+fn has_fixed_shares(
+    Backend {
+        id, port, policy, ..
+    }: &Backend,
+) -> bool {
     id.domain != Domain::External
         && (matches!(policy.locality, Some(LocalityLb::Distribute(_)))
             || port.endpoints().any(|endpoint| endpoint.weight != 1))
 }
 
 /// New endpoints get more and more requests.
-fn slow_start(TrafficPolicy { warm_up, warm_up_curve, .. }: &TrafficPolicy) -> Option<SlowStartConfig> {
+fn slow_start(
+    TrafficPolicy {
+        warm_up,
+        warm_up_curve,
+        ..
+    }: &TrafficPolicy,
+) -> Option<SlowStartConfig> {
     Some(SlowStartConfig {
         slow_start_window: Some(duration((*warm_up)?)),
-        aggression: warm_up_curve.aggression_thousandths.map(|thousandths| RuntimeDouble {
-            default_value: f64::from(thousandths) / 1_000.0,
-            runtime_key: "isthmus.warmup.aggression".to_owned(),
-        }),
+        aggression: warm_up_curve
+            .aggression_thousandths
+            .map(|thousandths| RuntimeDouble {
+                default_value: f64::from(thousandths) / 1_000.0,
+                runtime_key: "isthmus.warmup.aggression".to_owned(),
+            }),
         min_weight_percent: warm_up_curve.minimum.map(percent),
     })
 }
 
 pub(super) fn percent(Share { millionths }: Share) -> Percent {
-    Percent { value: f64::from(millionths) / 10_000.0 }
+    Percent {
+        value: f64::from(millionths) / 10_000.0,
+    }
 }

@@ -16,13 +16,17 @@ use agent_envoy_api::envoy::config::core::v3::{
     BindConfig, HttpProtocolOptions as CommonHttpProtocolOptions, KeepaliveSettings, SocketOption,
     socket_option,
 };
-use agent_envoy_api::envoy::extensions::upstreams::http::v3::{HttpProtocolOptions, http_protocol_options};
+use agent_envoy_api::envoy::extensions::upstreams::http::v3::{
+    HttpProtocolOptions, http_protocol_options,
+};
 use agent_envoy_api::envoy::r#type::v3::Percent;
 use agent_ir::PortEndpoints;
 use agent_policy::ConnectionLimits;
 use cds::cluster::{ClusterDiscoveryType, DiscoveryType, LbPolicy};
 use federation_model::AppProtocol;
-use http_protocol_options::UpstreamProtocolOptions::{ExplicitHttpConfig, UseDownstreamProtocolConfig};
+use http_protocol_options::UpstreamProtocolOptions::{
+    ExplicitHttpConfig, UseDownstreamProtocolConfig,
+};
 use http_protocol_options::explicit_http_config::ProtocolConfig;
 
 use super::endpoint;
@@ -48,14 +52,26 @@ const MAX_HTTP1_REQUESTS: u32 = 1_000;
 const HTTP2_PRECONNECT_RATIO: f64 = 3.0;
 
 /// The cluster `name` for a service port. `alpn` is offered with mTLS.
-pub(crate) fn service(name: String, port: &PortEndpoints, path: Path, alpn: &[&str]) -> cds::Cluster {
+pub(crate) fn service(
+    name: String,
+    port: &PortEndpoints,
+    path: Path,
+    alpn: &[&str],
+) -> cds::Cluster {
     let modes = tls::modes(port);
-    let alpn: Vec<_> = alpn.iter().copied().chain(path.announces_pool().then_some(HTTP_POOL_ALPN)).collect();
+    let alpn: Vec<_> = alpn
+        .iter()
+        .copied()
+        .chain(path.announces_pool().then_some(HTTP_POOL_ALPN))
+        .collect();
     let mtls = |mode| tls::upstream(mode, &alpn);
     let can_fail_over = path != Path::Direct && has_alternative(port);
     let liveness = Liveness::new(port.app, path, can_fail_over);
-    let connect_timeout =
-        if can_fail_over { port.connect_timeout } else { port.connect_timeout.max(MIN_CONNECT_TIMEOUT) };
+    let connect_timeout = if can_fail_over {
+        port.connect_timeout
+    } else {
+        port.connect_timeout.max(MIN_CONNECT_TIMEOUT)
+    };
     let socket_match = |name: &str, socket| cds::cluster::TransportSocketMatch {
         name: name.to_owned(),
         r#match: Some(struct_of(tls::MATCH_KEY, name)),
@@ -63,7 +79,12 @@ pub(crate) fn service(name: String, port: &PortEndpoints, path: Path, alpn: &[&s
     };
     let mut matches = vec![socket_match(tls::PLAIN, tls::plain())];
     // The first mode is the default socket. Envoy needs about 30 KB for each TLS socket, also for a copy.
-    matches.extend(modes.iter().skip(1).map(|(name, mode)| socket_match(name, mtls(mode))));
+    matches.extend(
+        modes
+            .iter()
+            .skip(1)
+            .map(|(name, mode)| socket_match(name, mtls(mode))),
+    );
     cds::Cluster {
         eds_cluster_config: Some(cds::cluster::EdsClusterConfig {
             eds_config: Some(ads()),
@@ -75,11 +96,18 @@ pub(crate) fn service(name: String, port: &PortEndpoints, path: Path, alpn: &[&s
         transport_socket: modes.values().next().map(mtls),
         typed_extension_protocol_options: protocol(port.app, path, &ConnectionLimits::default()),
         preconnect_policy: (port.app == AppProtocol::Http2 && path.has_gateway_target()).then_some(
-            cds::cluster::PreconnectPolicy { per_upstream_preconnect_ratio: Some(HTTP2_PRECONNECT_RATIO) },
+            cds::cluster::PreconnectPolicy {
+                per_upstream_preconnect_ratio: Some(HTTP2_PRECONNECT_RATIO),
+            },
         ),
         upstream_connection_options: Some(liveness.keepalive()),
         upstream_bind_config: liveness.user_timeout(),
-        lb_policy: if port.sticky { LbPolicy::Maglev } else { LbPolicy::RoundRobin }.into(),
+        lb_policy: if port.sticky {
+            LbPolicy::Maglev
+        } else {
+            LbPolicy::RoundRobin
+        }
+        .into(),
         outlier_detection: Some(default_outlier_detection()),
         circuit_breakers: Some(disabled_circuit_breakers()),
         common_lb_config: Some(cds::cluster::CommonLbConfig {
@@ -99,22 +127,34 @@ pub(crate) fn service(name: String, port: &PortEndpoints, path: Path, alpn: &[&s
 /// Whether a target has another address or gateway than the first. The listed endpoints of a cluster share their gateways, so their number
 /// does not count, and does not change the cluster.
 fn has_alternative(port: &PortEndpoints) -> bool {
-    let mut addresses = port
-        .endpoints()
-        .flat_map(|endpoint| endpoint.addresses().iter().map(|address| (&endpoint.cluster, address)));
-    addresses.next().is_some_and(|first| addresses.any(|other| other != first))
+    let mut addresses = port.endpoints().flat_map(|endpoint| {
+        endpoint
+            .addresses()
+            .iter()
+            .map(|address| (&endpoint.cluster, address))
+    });
+    addresses
+        .next()
+        .is_some_and(|first| addresses.any(|other| other != first))
 }
 
 /// A cluster with Envoy's defaults.
 pub(crate) fn base(name: String, discovery: DiscoveryType) -> cds::Cluster {
     let cluster_discovery_type = Some(ClusterDiscoveryType::Type(discovery.into()));
-    cds::Cluster { name, cluster_discovery_type, ..cds::Cluster::default() }
+    cds::Cluster {
+        name,
+        cluster_discovery_type,
+        ..cds::Cluster::default()
+    }
 }
 
 /// A static cluster with one endpoint.
 pub(crate) fn single_endpoint(name: String, to: SocketAddr) -> cds::Cluster {
     cds::Cluster {
-        load_assignment: Some(endpoint::inline(name.clone(), vec![endpoint::at(address(to))])),
+        load_assignment: Some(endpoint::inline(
+            name.clone(),
+            vec![endpoint::at(address(to))],
+        )),
         circuit_breakers: Some(disabled_circuit_breakers()),
         ..base(name, DiscoveryType::Static)
     }
@@ -135,7 +175,10 @@ pub(crate) fn circuit_breakers(limits: &ConnectionLimits) -> cds::CircuitBreaker
         max_retries: or_unlimited(limits.retries),
         ..cds::circuit_breakers::Thresholds::default()
     };
-    cds::CircuitBreakers { thresholds: vec![thresholds], ..cds::CircuitBreakers::default() }
+    cds::CircuitBreakers {
+        thresholds: vec![thresholds],
+        ..cds::CircuitBreakers::default()
+    }
 }
 
 /// Ejects a target only if it cannot be reached. HTTP errors count only with a DestinationRule.
@@ -159,8 +202,15 @@ pub(crate) fn default_outlier_detection() -> cds::OutlierDetection {
 /// Sets one option on upstream sockets.
 pub(crate) fn bind_option(description: &str, (level, name): (i64, i64), value: i64) -> BindConfig {
     let value = Some(socket_option::Value::IntValue(value));
-    let option = SocketOption { description: description.to_owned(), level, name, value };
-    BindConfig { socket_options: vec![option] }
+    let option = SocketOption {
+        description: description.to_owned(),
+        level,
+        name,
+        value,
+    };
+    BindConfig {
+        socket_options: vec![option],
+    }
 }
 
 /// The options of a port that may serve HTTP.
@@ -181,7 +231,9 @@ pub(crate) fn protocol(
         http2.initial_stream_window_size = Some(DISTANT_STREAM_WINDOW);
     }
     let explicit = |protocol| {
-        ExplicitHttpConfig(http_protocol_options::ExplicitHttpConfig { protocol_config: Some(protocol) })
+        ExplicitHttpConfig(http_protocol_options::ExplicitHttpConfig {
+            protocol_config: Some(protocol),
+        })
     };
     let protocol = match app {
         AppProtocol::Tcp => return BTreeMap::new(),
@@ -217,5 +269,9 @@ pub(crate) fn protocol(
         upstream_protocol_options: Some(protocol),
         ..HttpProtocolOptions::default()
     };
-    [("envoy.extensions.upstreams.http.v3.HttpProtocolOptions".to_owned(), any(&options))].into()
+    [(
+        "envoy.extensions.upstreams.http.v3.HttpProtocolOptions".to_owned(),
+        any(&options),
+    )]
+    .into()
 }

@@ -34,7 +34,12 @@ pub(crate) fn of_backend(
     place: Option<&Topology>,
 ) -> eds::ClusterLoadAssignment {
     let names_workloads = backend.id.domain != Domain::External;
-    reordered(cluster_name, &backend.port, &backend.preferring(place).priorities, names_workloads)
+    reordered(
+        cluster_name,
+        &backend.port,
+        &backend.preferring(place).priorities,
+        names_workloads,
+    )
 }
 
 /// `priorities` can differ from the priorities of the port, from which the transport sockets of the cluster have their names.
@@ -46,18 +51,24 @@ fn reordered(
 ) -> eds::ClusterLoadAssignment {
     let modes = tls::modes(port);
     let mut seen = BTreeSet::new();
-    let priorities =
-        priorities.iter().map(|group| by_cluster(group, &mut seen)).filter(|group| !group.is_empty());
+    let priorities = priorities
+        .iter()
+        .map(|group| by_cluster(group, &mut seen))
+        .filter(|group| !group.is_empty());
     let endpoints = priorities
         .zip(0..=MAX_PRIORITY)
         .flat_map(|(group, priority)| {
             let modes = &modes;
-            group
-                .into_iter()
-                .map(move |(cluster, targets)| locality(modes, cluster, targets, priority, names_workloads))
+            group.into_iter().map(move |(cluster, targets)| {
+                locality(modes, cluster, targets, priority, names_workloads)
+            })
         })
         .collect();
-    eds::ClusterLoadAssignment { cluster_name, endpoints, ..Default::default() }
+    eds::ClusterLoadAssignment {
+        cluster_name,
+        endpoints,
+        ..Default::default()
+    }
 }
 
 type Weighted<'a> = BTreeMap<SocketAddr, (&'a Endpoint, u32)>;
@@ -68,7 +79,10 @@ fn by_cluster<'a>(
     seen: &mut BTreeSet<SocketAddr>,
 ) -> BTreeMap<&'a ClusterId, Weighted<'a>> {
     let mut all: Weighted<'a> = BTreeMap::new();
-    let targets = group.endpoints.iter().map(|target| (target.unique_address(), target));
+    let targets = group
+        .endpoints
+        .iter()
+        .map(|target| (target.unique_address(), target));
     for (address, target) in targets.filter(|(address, _)| !seen.contains(address)) {
         let (_, weight) = all.entry(address).or_insert((target, 0));
         *weight = weight.saturating_add(target.weight).clamp(1, MAX_WEIGHT);
@@ -76,7 +90,10 @@ fn by_cluster<'a>(
     seen.extend(all.keys());
     let mut clusters: BTreeMap<&ClusterId, Weighted<'a>> = BTreeMap::new();
     for (address, (target, weight)) in all {
-        clusters.entry(&target.cluster).or_default().insert(address, (target, weight));
+        clusters
+            .entry(&target.cluster)
+            .or_default()
+            .insert(address, (target, weight));
     }
     clusters
 }
@@ -100,9 +117,16 @@ fn locality(
             ..at(address(socket_address))
         };
         if names_workloads {
-            let workload = target.workload.as_ref().map(|workload| workload.info.as_ref());
+            let workload = target
+                .workload
+                .as_ref()
+                .map(|workload| workload.info.as_ref());
             let metadata = telemetry::peer_metadata(workload, cluster).filter_metadata;
-            endpoint.metadata.get_or_insert_default().filter_metadata.extend(metadata);
+            endpoint
+                .metadata
+                .get_or_insert_default()
+                .filter_metadata
+                .extend(metadata);
         }
         if target.remote.is_some() || socket_address != target.address {
             remote::set_gateways(target.addresses(), &mut endpoint);
@@ -113,7 +137,10 @@ fn locality(
         endpoint
     };
     eds::LocalityLbEndpoints {
-        locality: Some(Locality { zone: cluster.to_string(), ..Locality::default() }),
+        locality: Some(Locality {
+            zone: cluster.to_string(),
+            ..Locality::default()
+        }),
         lb_endpoints: targets.into_iter().map(endpoint).collect(),
         priority,
         ..eds::LocalityLbEndpoints::default()
@@ -122,13 +149,29 @@ fn locality(
 
 /// An endpoint without a weight and metadata.
 pub(crate) fn at(address: Address) -> eds::LbEndpoint {
-    let endpoint = eds::Endpoint { address: Some(address), ..eds::Endpoint::default() };
+    let endpoint = eds::Endpoint {
+        address: Some(address),
+        ..eds::Endpoint::default()
+    };
     let host_identifier = Some(eds::lb_endpoint::HostIdentifier::Endpoint(endpoint));
-    eds::LbEndpoint { host_identifier, ..eds::LbEndpoint::default() }
+    eds::LbEndpoint {
+        host_identifier,
+        ..eds::LbEndpoint::default()
+    }
 }
 
 /// The load assignment of a cluster that does not use EDS.
-pub(crate) fn inline(cluster_name: String, lb_endpoints: Vec<eds::LbEndpoint>) -> eds::ClusterLoadAssignment {
-    let endpoints = vec![eds::LocalityLbEndpoints { lb_endpoints, ..Default::default() }];
-    eds::ClusterLoadAssignment { cluster_name, endpoints, ..Default::default() }
+pub(crate) fn inline(
+    cluster_name: String,
+    lb_endpoints: Vec<eds::LbEndpoint>,
+) -> eds::ClusterLoadAssignment {
+    let endpoints = vec![eds::LocalityLbEndpoints {
+        lb_endpoints,
+        ..Default::default()
+    }];
+    eds::ClusterLoadAssignment {
+        cluster_name,
+        endpoints,
+        ..Default::default()
+    }
 }

@@ -14,8 +14,15 @@ use crate::ingress::tls::{client_context, expected, originate, system_authoritie
 pub(super) fn socket(tls: &ServerTls, backend: &Backend) -> TransportSocket {
     let host = Some(backend.id.host()).filter(|host| !host.starts_with('*'));
     let sni = tls.sni.clone().or(host);
-    let names = if tls.names.is_empty() { sni.as_slice() } else { &tls.names };
-    let Credentials { certificate, authorities } = backend.credentials.clone().unwrap_or_default();
+    let names = if tls.names.is_empty() {
+        sni.as_slice()
+    } else {
+        &tls.names
+    };
+    let Credentials {
+        certificate,
+        authorities,
+    } = backend.credentials.clone().unwrap_or_default();
     let validation = CertificateValidationContext {
         trusted_ca: Some(
             authorities
@@ -28,12 +35,22 @@ pub(super) fn socket(tls: &ServerTls, backend: &Backend) -> TransportSocket {
         ..CertificateValidationContext::default()
     };
     let of_secret = certificate.map(|it| (inline(it.chain.clone()), inline(it.key.clone())));
-    let of_files = tls.files.certificate.as_ref().map(|(chain, key)| (file(chain), file(key)));
-    let mut context = client_context(&[], (!tls.is_unverified).then_some(validation), backend.port.app);
-    context.tls_certificates.extend(of_secret.or(of_files).map(|(chain, key)| TlsCertificate {
-        certificate_chain: Some(chain),
-        private_key: Some(key),
-        ..TlsCertificate::default()
-    }));
+    let of_files = tls
+        .files
+        .certificate
+        .as_ref()
+        .map(|(chain, key)| (file(chain), file(key)));
+    let mut context = client_context(
+        &[],
+        (!tls.is_unverified).then_some(validation),
+        backend.port.app,
+    );
+    context
+        .tls_certificates
+        .extend(of_secret.or(of_files).map(|(chain, key)| TlsCertificate {
+            certificate_chain: Some(chain),
+            private_key: Some(key),
+            ..TlsCertificate::default()
+        }));
     originate(sni.unwrap_or_default(), context)
 }

@@ -22,7 +22,11 @@ pub(super) fn apply(backend: &Backend, path: Path, cluster: &mut Cluster) {
     if let Some(limits) = &policy.limits {
         apply_limits(limits, backend.port.app, path, cluster);
     }
-    for thresholds in cluster.circuit_breakers.iter_mut().flat_map(|breakers| &mut breakers.thresholds) {
+    for thresholds in cluster
+        .circuit_breakers
+        .iter_mut()
+        .flat_map(|breakers| &mut breakers.thresholds)
+    {
         thresholds.retry_budget = policy.retry_budget.map(|budget| RetryBudget {
             budget_percent: Some(balancing::percent(budget.share)),
             min_retry_concurrency: Some(budget.min_retries),
@@ -31,8 +35,12 @@ pub(super) fn apply(backend: &Backend, path: Path, cluster: &mut Cluster) {
     }
     if let Some(outliers) = &policy.outliers {
         cluster.outlier_detection = Some(outlier_detection(outliers, backend, path));
-        if let (Some(percent), Some(common)) = (outliers.min_healthy_percent, &mut cluster.common_lb_config) {
-            common.healthy_panic_threshold = Some(Percent { value: percent.into() });
+        if let (Some(percent), Some(common)) =
+            (outliers.min_healthy_percent, &mut cluster.common_lb_config)
+        {
+            common.healthy_panic_threshold = Some(Percent {
+                value: percent.into(),
+            });
         }
     } else if path == Path::Direct {
         // Readiness probes cover local endpoints, but not the path to remote ones.
@@ -40,18 +48,41 @@ pub(super) fn apply(backend: &Backend, path: Path, cluster: &mut Cluster) {
     }
 }
 
-pub(crate) fn apply_limits(limits: &ConnectionLimits, app: AppProtocol, path: Path, cluster: &mut Cluster) {
+pub(crate) fn apply_limits(
+    limits: &ConnectionLimits,
+    app: AppProtocol,
+    path: Path,
+    cluster: &mut Cluster,
+) {
     /// The limit of Linux.
     const MAX_SECONDS: u64 = 32_767;
-    let app = if limits.http_version == Some(HttpVersion::OfClient) { AppProtocol::Undeclared } else { app };
+    let app = if limits.http_version == Some(HttpVersion::OfClient) {
+        AppProtocol::Undeclared
+    } else {
+        app
+    };
     cluster.circuit_breakers = Some(circuit_breakers(limits));
-    cluster.connect_timeout = limits.connect_timeout.map(duration).or(cluster.connect_timeout);
+    cluster.connect_timeout = limits
+        .connect_timeout
+        .map(duration)
+        .or(cluster.connect_timeout);
     cluster.typed_extension_protocol_options = protocol(app, path, limits);
-    if let Some(Keepalive { time, interval, probes }) = limits.keepalive {
+    if let Some(Keepalive {
+        time,
+        interval,
+        probes,
+    }) = limits.keepalive
+    {
         let [keepalive_time, keepalive_interval] =
             [time, interval].map(|time| time?.as_secs().clamp(1, MAX_SECONDS).try_into().ok());
-        cluster.upstream_connection_options.get_or_insert_default().tcp_keepalive =
-            Some(TcpKeepalive { keepalive_time, keepalive_interval, keepalive_probes: probes });
+        cluster
+            .upstream_connection_options
+            .get_or_insert_default()
+            .tcp_keepalive = Some(TcpKeepalive {
+            keepalive_time,
+            keepalive_interval,
+            keepalive_probes: probes,
+        });
         if path != Path::Direct {
             // `TCP_USER_TIMEOUT` would override the number of probes, and close the connection after one lost probe.
             cluster.upstream_bind_config = None;
@@ -63,9 +94,13 @@ pub(crate) fn apply_limits(limits: &ConnectionLimits, app: AppProtocol, path: Pa
 pub(super) fn send_proxy_header(version: ProxyProtocolVersion, path: Path, cluster: &mut Cluster) {
     let is_direct = path == Path::Direct;
     let matches = cluster.transport_socket_matches.iter_mut();
-    let sockets = matches.filter(|it| is_direct || it.name == tls::PLAIN).map(|it| &mut it.transport_socket);
+    let sockets = matches
+        .filter(|it| is_direct || it.name == tls::PLAIN)
+        .map(|it| &mut it.transport_socket);
     for socket in sockets.chain(is_direct.then_some(&mut cluster.transport_socket)) {
-        *socket = socket.take().map(|inner| tls::after_proxy_header(version, inner));
+        *socket = socket
+            .take()
+            .map(|inner| tls::after_proxy_header(version, inner));
     }
 }
 
@@ -79,9 +114,14 @@ fn outlier_detection(
     let default = default_outlier_detection();
     // A failover between clusters depends on the ejection of unreachable endpoints.
     let is_as_in_istio = backend.semantics.is_istio() && !backend.spans_clusters;
-    let deprecated_errors = if backend.semantics.is_istio() { None } else { outliers.deprecated_errors };
+    let deprecated_errors = if backend.semantics.is_istio() {
+        None
+    } else {
+        outliers.deprecated_errors
+    };
     let gateway_errors = outliers.gateway_errors.or(deprecated_errors);
-    let errors = |count: Option<u32>| count.filter(|count| *count > 0 && !path.has_gateway_target());
+    let errors =
+        |count: Option<u32>| count.filter(|count| *count > 0 && !path.has_gateway_target());
     let enforcing = |count: Option<u32>| Some(if errors(count).is_some() { 100 } else { 0 });
     OutlierDetection {
         consecutive_5xx: errors(outliers.server_errors),
@@ -89,14 +129,21 @@ fn outlier_detection(
         consecutive_gateway_failure: errors(gateway_errors),
         enforcing_consecutive_gateway_failure: enforcing(gateway_errors),
         interval: outliers.interval.map(duration).or(default.interval),
-        base_ejection_time: outliers.ejection_time.map(duration).or(default.base_ejection_time),
+        base_ejection_time: outliers
+            .ejection_time
+            .map(duration)
+            .or(default.base_ejection_time),
         // Envoy's own maximum of 300 s would otherwise be less than what the user wants.
         max_ejection_time: outliers
             .ejection_time
             .map(|time| duration(time.max(Duration::from_secs(300))))
             .or(default.max_ejection_time),
-        max_ejection_percent: outliers.max_ejected_percent.or(default.max_ejection_percent),
-        consecutive_local_origin_failure: outliers.local_errors.or(default.consecutive_local_origin_failure),
+        max_ejection_percent: outliers
+            .max_ejected_percent
+            .or(default.max_ejection_percent),
+        consecutive_local_origin_failure: outliers
+            .local_errors
+            .or(default.consecutive_local_origin_failure),
         split_external_local_origin_errors: !is_as_in_istio || outliers.local_errors.is_some(),
         always_eject_one_host: Some(!is_as_in_istio),
         ..default

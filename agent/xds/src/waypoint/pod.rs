@@ -63,17 +63,27 @@ pub(super) struct PodResources {
 impl PodResources {
     pub(super) fn new(uid: &str, id: &SpiffeId, settings: HttpSettings) -> Self {
         let [name, tunnel] = [POD, TUNNEL].map(|kind| format!("{kind}/{uid}"));
-        let socket = Address { address: Some(address::Address::Pipe(Pipe { path: format!("@{name}") })) };
+        let socket = Address {
+            address: Some(address::Address::Pipe(Pipe {
+                path: format!("@{name}"),
+            })),
+        };
         let proxy = TcpProxy {
             stat_prefix: TUNNEL.to_owned(),
-            backoff_options: Some(BackoffStrategy { base_interval: Some(duration(RETRY_DELAY)) }),
+            backoff_options: Some(BackoffStrategy {
+                base_interval: Some(duration(RETRY_DELAY)),
+            }),
             ..after_gate(Stage::Handshake, forward_to(&tunnel, false))
         };
-        let filters =
-            peers::network_filters().into_iter().chain([filter("envoy.filters.network.tcp_proxy", &proxy)]);
+        let filters = peers::network_filters()
+            .into_iter()
+            .chain([filter("envoy.filters.network.tcp_proxy", &proxy)]);
         let to_listener = Cluster {
             alt_stat_name: TUNNEL.to_owned(),
-            load_assignment: Some(endpoint::inline(tunnel.clone(), vec![endpoint::at(socket.clone())])),
+            load_assignment: Some(endpoint::inline(
+                tunnel.clone(),
+                vec![endpoint::at(socket.clone())],
+            )),
             circuit_breakers: Some(cluster::disabled_circuit_breakers()),
             ..cluster::base(tunnel.clone(), DiscoveryType::Static)
         };
@@ -98,7 +108,10 @@ impl PodResources {
                 transport_socket: Some(tls::from_only(id)),
                 ..chain(&tunnel, filters.collect())
             },
-            listener: (name, Resource::new(&crate::http::settings::apply(listener, settings))),
+            listener: (
+                name,
+                Resource::new(&crate::http::settings::apply(listener, settings)),
+            ),
             clusters: [&to_listener, &to_pod].map(Upstream::inline),
         }
     }
@@ -112,13 +125,16 @@ fn read_header() -> ProxyProtocol {
             key: key.to_owned(),
         }),
     });
-    ProxyProtocol { rules: rules.into() }
+    ProxyProtocol {
+        rules: rules.into(),
+    }
 }
 
 /// Requests inherit the filter state of their connection, but not its metadata.
 fn describe_client() -> Filter {
-    let records = RECORDS
-        .map(|(_, key)| filter_state::non_empty_string(key, &format!("%DYNAMIC_METADATA({POD}:{key})%")));
+    let records = RECORDS.map(|(_, key)| {
+        filter_state::non_empty_string(key, &format!("%DYNAMIC_METADATA({POD}:{key})%"))
+    });
     let address = filter_state::value(
         forwarded::ADDRESS,
         "envoy.network.ip",
@@ -135,14 +151,22 @@ fn http_proxy(uid: &str, cluster: &str) -> Filter {
     let headers = [CERTIFICATE, forwarded::SERVER_NAME].map(|name| {
         [
             mutation::remove(name),
-            mutation::set(name, &format!("%FILTER_STATE({name}:PLAIN)%"), HeaderAppendAction::AddIfAbsent),
+            mutation::set(
+                name,
+                &format!("%FILTER_STATE({name}:PLAIN)%"),
+                HeaderAppendAction::AddIfAbsent,
+            ),
         ]
     });
-    manager.early_header_mutation_extensions.push(mutation::early(headers.concat()));
+    manager
+        .early_header_mutation_extensions
+        .push(mutation::early(headers.concat()));
     manager.set_forward_client_cert_details(ForwardClientCertDetails::AlwaysForwardOnly);
     manager.access_log.push(audit_log(forwarded::CLIENT));
     if let Some(RouteSpecifier::RouteConfig(routes)) = &mut manager.route_specifier {
-        routes.request_headers_to_remove.push(forwarded::SERVER_NAME.to_owned());
+        routes
+            .request_headers_to_remove
+            .push(forwarded::SERVER_NAME.to_owned());
         routes.validate_clusters = Some(false);
     }
     filter("envoy.filters.network.http_connection_manager", &manager)

@@ -9,14 +9,25 @@ use federation_kit::testing::fixtures;
 
 #[test]
 fn waypoint_keeps_the_format_of_its_alpn_names() {
-    let configs = super::routing::chain(None).filters.into_iter().filter_map(|filter| {
-        let Some(ConfigType::TypedConfig(config)) = filter.config_type else { return None };
-        config.to_msg::<Config>().ok()
-    });
+    let configs = super::routing::chain(None)
+        .filters
+        .into_iter()
+        .filter_map(|filter| {
+            let Some(ConfigType::TypedConfig(config)) = filter.config_type else {
+                return None;
+            };
+            config.to_msg::<Config>().ok()
+        });
     let mut values = configs.flat_map(|config| config.on_downstream_tls_handshake);
-    let alpn = values.find(|value| value.factory_key == "envoy.network.application_protocols").unwrap();
+    let alpn = values
+        .find(|value| value.factory_key == "envoy.network.application_protocols")
+        .unwrap();
     let Value::FormatString(format) = alpn.value.unwrap();
-    let Some(Format::TextFormatSource(source)) = format.format else { panic!("the format is not text") };
-    let Some(Specifier::InlineString(text)) = source.specifier else { panic!("the format is not inline") };
+    let Some(Format::TextFormatSource(source)) = format.format else {
+        panic!("the format is not text")
+    };
+    let Some(Specifier::InlineString(text)) = source.specifier else {
+        panic!("the format is not inline")
+    };
     fixtures::assert_unchanged("waypoint-alpn.txt", text + "\n");
 }

@@ -30,18 +30,30 @@ pub(super) const NAME: &str = "routing";
 /// The filter chains, each with the beginning of its SNIs.
 pub(super) fn chains(waypoint: &Waypoint) -> impl Iterator<Item = (String, FilterChain)> {
     // A listener needs a chain. This SNI selects no virtual host, so that no client avoids the policies.
-    let common = if waypoint.follows_istio { "unrouted." } else { SNI_PREFIX };
-    let ports = waypoint.routed.keys().map(service_name).map(|name| (name.clone(), chain(Some(&name))));
+    let common = if waypoint.follows_istio {
+        "unrouted."
+    } else {
+        SNI_PREFIX
+    };
+    let ports = waypoint
+        .routed
+        .keys()
+        .map(service_name)
+        .map(|name| (name.clone(), chain(Some(&name))));
     ports.chain([(common.to_owned(), chain(None))])
 }
 
 /// With the SNI of a service port, it enforces the policies of that port.
 pub(super) fn chain(port: Option<&str>) -> FilterChain {
-    let further =
-        if port.is_some() { format!("{HTTP_POOL_ALPN},{OWN_IDENTITY_ALPN},") } else { String::new() };
+    let further = if port.is_some() {
+        format!("{HTTP_POOL_ALPN},{OWN_IDENTITY_ALPN},")
+    } else {
+        String::new()
+    };
     // Envoy has a connection pool for each list of protocols, and TLS authenticates the list.
-    let protocols =
-        format!("{HTTP_ALPN},{further}{CLIENT_ALPN}%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% {PEER}");
+    let protocols = format!(
+        "{HTTP_ALPN},{further}{CLIENT_ALPN}%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% {PEER}"
+    );
     let client = Config {
         on_downstream_tls_handshake: vec![filter_state::value(ALPN, ALPN, &protocols)],
         ..Config::default()
@@ -52,10 +64,16 @@ pub(super) fn chain(port: Option<&str>) -> FilterChain {
         HeaderAppendAction::OverwriteIfExistsOrAdd,
     );
     let scheme = mutation::set("x-forwarded-proto", "http", HeaderAppendAction::AddIfAbsent);
-    let checks = [peers::http_filter()].into_iter().chain(port.into_iter().flat_map(forwarded::http_filters));
+    let checks = [peers::http_filter()]
+        .into_iter()
+        .chain(port.into_iter().flat_map(forwarded::http_filters));
     let mut manager = HttpConnectionManager {
         route_specifier: Some(http::rds(NAME)),
-        ..http::manager(NAME, vec![service, scheme], checks.chain(rules::filters()).collect())
+        ..http::manager(
+            NAME,
+            vec![service, scheme],
+            checks.chain(rules::filters()).collect(),
+        )
     };
     if port.is_some() {
         manager.access_log.push(audit_log(PEER));
@@ -75,21 +93,38 @@ pub(super) fn chain(port: Option<&str>) -> FilterChain {
 /// A virtual host for each service port of the namespace, so that it exists before a client begins to use the waypoint.
 pub(super) fn routes(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> RouteConfiguration {
     let view = ir.for_waypoints();
-    let ports = of_namespace(ir, namespace).map(|backend| &backend.id).filter(|id| id.subset.is_none());
-    let hosts = ports.filter(|id| !waypoint.follows_istio || waypoint.routed.contains_key(*id)).map(|id| {
-        let default = Routes { hash: Some(HashKey::Client), ..Routes::default() };
-        let routes = if waypoint.follows_istio { ir.own_routes(id) } else { view.routes().get(id).cloned() };
-        let routes = routes.filter(|routes| !routes.are_for_others(id, view.client));
-        let routes = routes.as_deref().unwrap_or(&default);
-        let host = VirtualHost {
-            name: cluster_name(id),
-            domains: vec![service_name(id)],
-            routes: virtual_host::routes(id, routes, &cluster_name(id), cluster_name, view.client),
-            metadata: Some(telemetry::service_metadata(&id.host())),
-            ..VirtualHost::default()
-        };
-        route::with_defaults(host, ir.semantics())
-    });
+    let ports = of_namespace(ir, namespace)
+        .map(|backend| &backend.id)
+        .filter(|id| id.subset.is_none());
+    let hosts = ports
+        .filter(|id| !waypoint.follows_istio || waypoint.routed.contains_key(*id))
+        .map(|id| {
+            let default = Routes {
+                hash: Some(HashKey::Client),
+                ..Routes::default()
+            };
+            let routes = if waypoint.follows_istio {
+                ir.own_routes(id)
+            } else {
+                view.routes().get(id).cloned()
+            };
+            let routes = routes.filter(|routes| !routes.are_for_others(id, view.client));
+            let routes = routes.as_deref().unwrap_or(&default);
+            let host = VirtualHost {
+                name: cluster_name(id),
+                domains: vec![service_name(id)],
+                routes: virtual_host::routes(
+                    id,
+                    routes,
+                    &cluster_name(id),
+                    cluster_name,
+                    view.client,
+                ),
+                metadata: Some(telemetry::service_metadata(&id.host())),
+                ..VirtualHost::default()
+            };
+            route::with_defaults(host, ir.semantics())
+        });
     RouteConfiguration {
         name: NAME.to_owned(),
         vhds: None,
@@ -108,19 +143,33 @@ pub(super) fn backends(
     let mut foreign = BTreeSet::new();
     for routes in waypoint.routed.keys().filter_map(|id| ir.own_routes(id)) {
         let destinations = routes.backends_of(view.client).into_iter().flatten();
-        foreign.extend(destinations.filter(|to| to.domain != Domain::External).cloned());
+        foreign.extend(
+            destinations
+                .filter(|to| to.domain != Domain::External)
+                .cloned(),
+        );
     }
     foreign.retain(|to| to.port.service.namespace != *namespace);
-    let foreign = foreign.into_iter().filter_map(move |id| view.backend(&id)).map(Arc::as_ref);
+    let foreign = foreign
+        .into_iter()
+        .filter_map(move |id| view.backend(&id))
+        .map(Arc::as_ref);
     let all = of_namespace(ir, namespace).chain(foreign);
-    all.map(move |backend| (cluster_name(&backend.id), ir.routed_backend(waypoint, backend)))
+    all.map(move |backend| {
+        (
+            cluster_name(&backend.id),
+            ir.routed_backend(waypoint, backend),
+        )
+    })
 }
 
 fn of_namespace<'a>(ir: &'a Ir, namespace: &Namespace) -> impl Iterator<Item = &'a Backend> {
     ir.for_waypoints()
         .backends()
         .map(AsRef::as_ref)
-        .filter(move |backend| backend.id.port.service.namespace == *namespace && backend.pod().is_none())
+        .filter(move |backend| {
+            backend.id.port.service.namespace == *namespace && backend.pod().is_none()
+        })
 }
 
 /// It differs from the name for an authorizer, whose cluster has all endpoints.

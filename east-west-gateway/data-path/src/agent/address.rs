@@ -34,7 +34,9 @@ pub enum InvalidAgentAddress {
     #[error(transparent)]
     Local(#[from] AddressError),
     /// Not a valid `https` address.
-    #[error("`{0}` is not https://host:port, for example https://isthmus-agent.isthmus-system.svc:15012")]
+    #[error(
+        "`{0}` is not https://host:port, for example https://isthmus-agent.isthmus-system.svc:15012"
+    )]
     Https(String),
     /// Unencrypted HTTP is not allowed, because it would expose the token.
     #[error("`{0}` would send the token unencrypted: write https://host:port")]
@@ -45,7 +47,11 @@ impl HttpsAddress {
     /// Returns `host:port`, with brackets around an IPv6 address.
     pub fn authority(&self) -> String {
         let host = self.host.to_str();
-        if host.contains(':') { format!("[{host}]:{}", self.port) } else { format!("{host}:{}", self.port) }
+        if host.contains(':') {
+            format!("[{host}]:{}", self.port)
+        } else {
+            format!("{host}:{}", self.port)
+        }
     }
 }
 
@@ -68,12 +74,17 @@ impl FromStr for AgentAddress {
 fn https(authority: &str) -> Option<HttpsAddress> {
     let (host, port) = authority.rsplit_once(':')?;
     let host = match host.strip_prefix('[') {
-        Some(bracketed) => bracketed.strip_suffix(']').filter(|host| host.contains(':'))?,
+        Some(bracketed) => bracketed
+            .strip_suffix(']')
+            .filter(|host| host.contains(':'))?,
         None if host.contains(':') => return None,
         None => host,
     };
     let port = port.parse().ok().filter(|port| *port != 0)?;
-    Some(HttpsAddress { host: ServerName::try_from(host.to_owned()).ok()?, port })
+    Some(HttpsAddress {
+        host: ServerName::try_from(host.to_owned()).ok()?,
+        port,
+    })
 }
 
 impl TryFrom<String> for AgentAddress {
@@ -125,9 +136,18 @@ mod tests {
             "https://[agent]:15012",
         ] {
             let error = wrong.parse::<AgentAddress>().unwrap_err();
-            assert!(matches!(error, InvalidAgentAddress::Https(_)), "{wrong}: {error}");
+            assert!(
+                matches!(error, InvalidAgentAddress::Https(_)),
+                "{wrong}: {error}"
+            );
         }
-        assert!(matches!("http://agent:1".parse::<AgentAddress>(), Err(InvalidAgentAddress::Http(_))));
-        assert!(matches!("10.0.0.1:1".parse::<AgentAddress>(), Err(InvalidAgentAddress::Local(_))));
+        assert!(matches!(
+            "http://agent:1".parse::<AgentAddress>(),
+            Err(InvalidAgentAddress::Http(_))
+        ));
+        assert!(matches!(
+            "10.0.0.1:1".parse::<AgentAddress>(),
+            Err(InvalidAgentAddress::Local(_))
+        ));
     }
 }

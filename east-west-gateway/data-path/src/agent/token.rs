@@ -42,16 +42,20 @@ impl Interceptor for TokenInterceptor {
 /// Returns the header value, or an error without the content of the file.
 fn read(path: &Path) -> Result<MetadataValue<Ascii>, String> {
     let file = path.display();
-    let bytes =
-        files::read_bounded(path, MAX_TOKEN_BYTES).map_err(|error| format!("token: {}", chain(&error)))?;
+    let bytes = files::read_bounded(path, MAX_TOKEN_BYTES)
+        .map_err(|error| format!("token: {}", chain(&error)))?;
     let bytes = Zeroizing::new(bytes);
-    let text = str::from_utf8(&bytes).map_err(|_| format!("token: {file} is not text"))?.trim();
+    let text = str::from_utf8(&bytes)
+        .map_err(|_| format!("token: {file} is not text"))?
+        .trim();
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(format!("token: {file} contains no valid token"));
     }
     let header = Zeroizing::new(format!("Bearer {text}"));
-    let mut value: MetadataValue<Ascii> =
-        header.as_str().try_into().map_err(|_| format!("token: {file} contains no valid token"))?;
+    let mut value: MetadataValue<Ascii> = header
+        .as_str()
+        .try_into()
+        .map_err(|_| format!("token: {file} contains no valid token"))?;
     // Hides the value in debug output of the request.
     value.set_sensitive(true);
     Ok(value)
@@ -73,12 +77,18 @@ mod tests {
             let request = bearer.call(Request::new(())).unwrap();
             let value = request.metadata().get("authorization").unwrap();
             assert_eq!(value.to_str().unwrap(), format!("Bearer {token}"));
-            assert!(!format!("{request:?}").contains(token), "the token is in the debug output");
+            assert!(
+                !format!("{request:?}").contains(token),
+                "the token is in the debug output"
+            );
         }
         for bad in ["", " \n", "two secret parts", "sécret"] {
             std::fs::write(&path, bad).unwrap();
             let refused = bearer.call(Request::new(())).unwrap_err();
-            assert!(refused.message().contains("contains no valid token"), "{refused}");
+            assert!(
+                refused.message().contains("contains no valid token"),
+                "{refused}"
+            );
             assert!(!refused.message().contains("secret"), "{refused}");
         }
         let plain = TokenInterceptor::none().call(Request::new(())).unwrap();

@@ -16,7 +16,10 @@ pub struct PeerRecorder {
 
 impl PeerRecorder {
     pub(super) fn expecting(domain: &TrustDomain, peer: &ExpectedPeer) -> Self {
-        Self { expected: Some((domain.clone(), peer.clone())), verified: OnceLock::new() }
+        Self {
+            expected: Some((domain.clone(), peer.clone())),
+            verified: OnceLock::new(),
+        }
     }
 
     /// The peer. It has proven that it holds the key only if the handshake succeeds.
@@ -32,10 +35,17 @@ impl Authorize for PeerRecorder {
     }
 
     fn authorize(&self, id: &SpiffeId) -> Result<(), NotAuthorized> {
-        if self.expected.as_ref().is_none_or(|(domain, peer)| peer.accepts(domain, id)) {
+        if self
+            .expected
+            .as_ref()
+            .is_none_or(|(domain, peer)| peer.accepts(domain, id))
+        {
             Ok(())
         } else {
-            Err(NotAuthorized { id: id.clone(), reason: "not an expected identity for this target" })
+            Err(NotAuthorized {
+                id: id.clone(),
+                reason: "not an expected identity for this target",
+            })
         }
     }
 }

@@ -44,7 +44,12 @@ impl Hedger {
         };
         let hedges = async {
             sleep(delay).await;
-            (0..MAX_HEDGES).map(hedge).collect::<FuturesUnordered<_>>().filter_map(ready).next().await
+            (0..MAX_HEDGES)
+                .map(hedge)
+                .collect::<FuturesUnordered<_>>()
+                .filter_map(ready)
+                .next()
+                .await
         };
         tokio::select! {
             biased;
@@ -64,12 +69,17 @@ mod tests {
     async fn hedge(hedger: &Hedger, attempts: &[Result<u64, u64>]) -> (Result<u64, u64>, usize) {
         let started = Cell::new(0);
         let dial = || async {
-            let attempt @ (Ok(seconds) | Err(seconds)) = attempts[started.replace(started.get() + 1)];
+            let attempt @ (Ok(seconds) | Err(seconds)) =
+                attempts[started.replace(started.get() + 1)];
             let _elapsed =
-                tokio::time::timeout(Duration::from_secs(seconds), std::future::pending::<()>()).await;
+                tokio::time::timeout(Duration::from_secs(seconds), std::future::pending::<()>())
+                    .await;
             attempt
         };
-        (hedger.run(Duration::from_secs(2), dial).await, started.get())
+        (
+            hedger.run(Duration::from_secs(2), dial).await,
+            started.get(),
+        )
     }
 
     #[tokio::test(start_paused = true)]
@@ -77,7 +87,10 @@ mod tests {
         let hedger = Hedger::default();
         assert_eq!(hedge(&hedger, &[Ok(1)]).await, (Ok(1), 1));
         assert_eq!(hedge(&hedger, &[Err(1)]).await, (Err(1), 1));
-        assert_eq!(hedge(&hedger, &[Err(60), Err(0), Ok(60), Ok(1)]).await, (Ok(1), 4));
+        assert_eq!(
+            hedge(&hedger, &[Err(60), Err(0), Ok(60), Ok(1)]).await,
+            (Ok(1), 4)
+        );
         assert_eq!(hedge(&Hedger::disabled(), &[Ok(60)]).await, (Ok(60), 1));
     }
 }

@@ -75,9 +75,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn next_target_is_tried_after_failure_or_delay() {
-        let recorded =
-            |results: &[&str]| results.iter().map(|result| (*result).to_owned()).collect::<Vec<_>>();
-        assert_eq!(race_attempts(&[(2, true), (0, true)]).await, (Some(2), recorded(&["2 Connected"])));
+        let recorded = |results: &[&str]| {
+            results
+                .iter()
+                .map(|result| (*result).to_owned())
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            race_attempts(&[(2, true), (0, true)]).await,
+            (Some(2), recorded(&["2 Connected"]))
+        );
         assert_eq!(
             race_attempts(&[(1, false), (2, true)]).await,
             (Some(2), recorded(&["1 Failed", "2 Connected"]))
@@ -87,7 +94,10 @@ mod tests {
             (Some(1), recorded(&["60 Slow", "1 Connected"]))
         );
         // A slow attempt can still win if the next one is not faster.
-        assert_eq!(race_attempts(&[(4, true), (2, true)]).await, (Some(4), recorded(&["4 Connected"])));
+        assert_eq!(
+            race_attempts(&[(4, true), (2, true)]).await,
+            (Some(4), recorded(&["4 Connected"]))
+        );
         assert_eq!(
             race_attempts(&[(9, false), (8, false)]).await,
             (None, recorded(&["9 Failed", "8 Failed"]))
@@ -100,11 +110,17 @@ mod tests {
         let (mut remaining, recorded) = (attempts.iter().copied(), RefCell::new(Vec::new()));
         let dial = |(after, succeeds): (u64, bool)| async move {
             tokio::time::sleep(SECOND * u32::try_from(after).unwrap()).await;
-            if succeeds { Ok(()) } else { Err(DialError::NoIdentity) }
+            if succeeds {
+                Ok(())
+            } else {
+                Err(DialError::NoIdentity)
+            }
         };
         let record = |(after, _): (u64, bool), outcome| {
             let outcome = format!("{outcome:?}");
-            recorded.borrow_mut().push(format!("{after} {}", outcome.split('(').next().unwrap()));
+            recorded
+                .borrow_mut()
+                .push(format!("{after} {}", outcome.split('(').next().unwrap()));
         };
         // The expected time is three seconds.
         let winner = race(|| Some((remaining.next()?, SECOND * 3)), dial, record).await;

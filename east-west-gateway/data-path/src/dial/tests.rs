@@ -8,22 +8,40 @@ use super::*;
 async fn failed_handshake_is_repeated_only_if_its_hello_can_have_been_late() {
     let (domain, key) = ("east.lab".parse().unwrap(), PrivateKey::generate().unwrap());
     let lifetime = Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600));
-    let (ca, request) =
-        (DomainCa::create(&domain, lifetime).unwrap(), csr::verify_csr(&key.csr().unwrap().0).unwrap());
-    let credentials = Credentials { identity: &SharedIdentity::empty(), bundles: &SharedBundles::default() };
-    let chain = ca.issue(&request, &infra::gateway_id(&domain), lifetime).unwrap();
-    credentials.identity.set(Identity::new(chain, &key).unwrap());
+    let (ca, request) = (
+        DomainCa::create(&domain, lifetime).unwrap(),
+        csr::verify_csr(&key.csr().unwrap().0).unwrap(),
+    );
+    let credentials = Credentials {
+        identity: &SharedIdentity::empty(),
+        bundles: &SharedBundles::default(),
+    };
+    let chain = ca
+        .issue(&request, &infra::gateway_id(&domain), lifetime)
+        .unwrap();
+    credentials
+        .identity
+        .set(Identity::new(chain, &key).unwrap());
     let (address, expect) = (([127, 0, 0, 1], 1).into(), &ExpectedPeer::OneOf([].into()));
-    let target = MtlsTarget { address, sni: "web", trust_domain: &domain, expect };
+    let target = MtlsTarget {
+        address,
+        sni: "web",
+        trust_domain: &domain,
+        expect,
+    };
 
     for (delay, expected) in [(Duration::ZERO, 1), (DETECTION_TIME, 1 + MAX_REPEATS)] {
         let attempts = Cell::new(0);
         let connect = || async {
             attempts.set(attempts.get() + 1);
             tokio::time::advance(delay).await;
-            Ok(tokio::io::join(&b"HTTP/1.1 400 Bad Request\r\n"[..], tokio::io::sink()))
+            Ok(tokio::io::join(
+                &b"HTTP/1.1 400 Bad Request\r\n"[..],
+                tokio::io::sink(),
+            ))
         };
-        let result = handshake_with_workload(connect, target, credentials, Duration::MAX, false, &[]).await;
+        let result =
+            handshake_with_workload(connect, target, credentials, Duration::MAX, false, &[]).await;
         assert!(matches!(result, Err(DialError::Handshake(_))));
         assert_eq!(attempts.get(), expected);
     }

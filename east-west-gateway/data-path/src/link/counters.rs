@@ -41,7 +41,13 @@ struct TcpInfo {
 #[derive(Clone, Copy)]
 struct TcpInfoOption;
 
-getsockopt_impl!(TcpInfoOption, libc::IPPROTO_TCP, libc::TCP_INFO, TcpInfo, GetStruct<TcpInfo>);
+getsockopt_impl!(
+    TcpInfoOption,
+    libc::IPPROTO_TCP,
+    libc::TCP_INFO,
+    TcpInfo,
+    GetStruct<TcpInfo>
+);
 
 /// Counts one connection.
 #[derive(Debug)]
@@ -53,7 +59,11 @@ pub(super) struct Meter {
 
 impl Meter {
     pub(super) fn new(counters: Arc<TcpCounters>) -> Self {
-        Self { counters, counted: TcpInfo::default(), due: Instant::now() + INTERVAL }
+        Self {
+            counters,
+            counted: TcpInfo::default(),
+            due: Instant::now() + INTERVAL,
+        }
     }
 
     pub(super) fn read_if_due(&mut self, stream: &TcpStream, now: Instant) {
@@ -64,12 +74,22 @@ impl Meter {
     }
 
     pub(super) fn read(&mut self, stream: &TcpStream) {
-        let Ok(now) = getsockopt(stream, TcpInfoOption) else { return };
+        let Ok(now) = getsockopt(stream, TcpInfoOption) else {
+            return;
+        };
         let (before, counters) = (std::mem::replace(&mut self.counted, now), &self.counters);
-        counters.sent_bytes.inc_by(now.bytes_acked.saturating_sub(before.bytes_acked));
-        counters.received_bytes.inc_by(now.bytes_received.saturating_sub(before.bytes_received));
-        counters.sent_segments.inc_by(now.data_segs_out.wrapping_sub(before.data_segs_out).into());
-        counters.retransmitted_segments.inc_by(now.total_retrans.wrapping_sub(before.total_retrans).into());
+        counters
+            .sent_bytes
+            .inc_by(now.bytes_acked.saturating_sub(before.bytes_acked));
+        counters
+            .received_bytes
+            .inc_by(now.bytes_received.saturating_sub(before.bytes_received));
+        counters
+            .sent_segments
+            .inc_by(now.data_segs_out.wrapping_sub(before.data_segs_out).into());
+        counters
+            .retransmitted_segments
+            .inc_by(now.total_retrans.wrapping_sub(before.total_retrans).into());
     }
 }
 
@@ -81,9 +101,21 @@ mod tests {
 
     #[test]
     fn fields_have_the_offsets_of_the_kernel() {
-        assert_eq!(offset_of!(TcpInfo, total_retrans), offset_of!(libc::tcp_info, tcpi_total_retrans));
-        assert_eq!(offset_of!(TcpInfo, bytes_acked), offset_of!(libc::tcp_info, tcpi_bytes_acked));
-        assert_eq!(offset_of!(TcpInfo, bytes_received), offset_of!(libc::tcp_info, tcpi_bytes_received));
-        assert_eq!(offset_of!(TcpInfo, data_segs_out), offset_of!(libc::tcp_info, tcpi_data_segs_out));
+        assert_eq!(
+            offset_of!(TcpInfo, total_retrans),
+            offset_of!(libc::tcp_info, tcpi_total_retrans)
+        );
+        assert_eq!(
+            offset_of!(TcpInfo, bytes_acked),
+            offset_of!(libc::tcp_info, tcpi_bytes_acked)
+        );
+        assert_eq!(
+            offset_of!(TcpInfo, bytes_received),
+            offset_of!(libc::tcp_info, tcpi_bytes_received)
+        );
+        assert_eq!(
+            offset_of!(TcpInfo, data_segs_out),
+            offset_of!(libc::tcp_info, tcpi_data_segs_out)
+        );
     }
 }

@@ -28,7 +28,10 @@ pub struct ProxyTunnel {
 impl ProxyTunnel {
     /// The state after these first bytes of the TLS connection.
     pub fn after(received: &[u8], sent: &[u8]) -> Self {
-        Self { received: RecordPosition::after(received), sent: RecordPosition::after(sent) }
+        Self {
+            received: RecordPosition::after(received),
+            sent: RecordPosition::after(sent),
+        }
     }
 
     /// Reads until the mark or a FIN.
@@ -41,7 +44,9 @@ impl ProxyTunnel {
         if self.received != RecordPosition::End {
             let before = buf.filled().len();
             ready!(Pin::new(stream).poll_read(cx, buf))?;
-            let records = self.received.advance(buf.filled().get(before..).unwrap_or_default());
+            let records = self
+                .received
+                .advance(buf.filled().get(before..).unwrap_or_default());
             buf.set_filled(before + records);
         }
         Poll::Ready(Ok(()))
@@ -60,7 +65,11 @@ impl ProxyTunnel {
     }
 
     /// Ends the forwarded TLS. After a truncated record, the peer would take the mark for data, so it gets a FIN.
-    pub fn poll_shutdown(&mut self, stream: &mut TcpStream, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    pub fn poll_shutdown(
+        &mut self,
+        stream: &mut TcpStream,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
         match self.sent {
             RecordPosition::Boundary => self.poll_write(stream, cx, &[END_MARK]).map_ok(drop),
             RecordPosition::End => Poll::Ready(Ok(())),
@@ -78,9 +87,12 @@ impl ProxyTunnel {
         if (self.sent, self.received) != (RecordPosition::End, RecordPosition::Boundary) {
             return;
         }
-        if let (Ok(runtime), Ok(socket)) = (Handle::try_current(), stream.as_fd().try_clone_to_owned()) {
-            runtime
-                .spawn(timeout(MARK_TIMEOUT, async { TcpStream::from_std(socket.into())?.read_u8().await }));
+        if let (Ok(runtime), Ok(socket)) =
+            (Handle::try_current(), stream.as_fd().try_clone_to_owned())
+        {
+            runtime.spawn(timeout(MARK_TIMEOUT, async {
+                TcpStream::from_std(socket.into())?.read_u8().await
+            }));
         }
     }
 }
@@ -96,7 +108,9 @@ mod tests {
     #[tokio::test]
     async fn late_mark_discards_no_data_of_a_finished_connection() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut peer = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut peer = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
         let stream = listener.accept().await.unwrap().0;
         stream.writable().await.unwrap();
         let sent: usize = std::iter::from_fn(|| stream.try_write(&[1; 4096]).ok()).sum();

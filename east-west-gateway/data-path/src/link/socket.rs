@@ -39,7 +39,14 @@ pub struct LinkSocket {
 impl LinkSocket {
     /// Reports nothing yet.
     pub fn new(stream: TcpStream, tunnel: Option<ProxyTunnel>) -> Self {
-        Self { stream, path: None, activity: None, meter: None, tunnel, is_blocked: false }
+        Self {
+            stream,
+            path: None,
+            activity: None,
+            meter: None,
+            tunnel,
+            is_blocked: false,
+        }
     }
 
     /// Records each contact with the peer in `path`.
@@ -74,11 +81,15 @@ impl LinkSocket {
 
     fn record_contact(&self, now: Instant) {
         self.path.iter().for_each(|path| path.contact.record(now));
-        self.activity.iter().for_each(|activity| activity.received.record(now));
+        self.activity
+            .iter()
+            .for_each(|activity| activity.received.record(now));
     }
 
     fn count(&mut self, now: Instant) {
-        self.meter.iter_mut().for_each(|meter| meter.read_if_due(&self.stream, now));
+        self.meter
+            .iter_mut()
+            .for_each(|meter| meter.read_if_due(&self.stream, now));
     }
 
     fn record_write(&mut self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
@@ -88,7 +99,9 @@ impl LinkSocket {
         if was_blocked {
             self.record_contact(now);
         }
-        self.activity.iter().for_each(|activity| activity.sent.record(now));
+        self.activity
+            .iter()
+            .for_each(|activity| activity.sent.record(now));
         self.count(now);
         Poll::Ready(Ok(written))
     }
@@ -96,8 +109,12 @@ impl LinkSocket {
 
 impl Drop for LinkSocket {
     fn drop(&mut self) {
-        self.meter.iter_mut().for_each(|meter| meter.read(&self.stream));
-        self.tunnel.iter().for_each(|tunnel| tunnel.linger(&self.stream));
+        self.meter
+            .iter_mut()
+            .for_each(|meter| meter.read(&self.stream));
+        self.tunnel
+            .iter()
+            .for_each(|tunnel| tunnel.linger(&self.stream));
     }
 }
 
@@ -123,7 +140,11 @@ impl AsyncRead for LinkSocket {
 }
 
 impl AsyncWrite for LinkSocket {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        data: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let result = Pin::new(&mut self.stream).poll_write(cx, data);
         self.record_write(result)
     }

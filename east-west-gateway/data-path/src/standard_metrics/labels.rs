@@ -35,7 +35,10 @@ pub struct SeriesKey {
 impl SeriesKey {
     /// For an established connection. A local endpoint without a sidecar is no `peer`.
     pub fn new(reporter: Reporter, service: &ServiceId, peer: Option<&VerifiedPeer>) -> Self {
-        Self { service: Some(service.clone()), ..Self::with_peer(reporter, peer) }
+        Self {
+            service: Some(service.clone()),
+            ..Self::with_peer(reporter, peer)
+        }
     }
 
     /// The same for a pod of a node proxy. `service` has the requested host, if it is known.
@@ -46,7 +49,12 @@ impl SeriesKey {
         peer: Option<&VerifiedPeer>,
     ) -> Self {
         let (service, host) = service.unzip();
-        Self { service, host, pod: Some(pod), ..Self::with_peer(reporter, peer) }
+        Self {
+            service,
+            host,
+            pod: Some(pod),
+            ..Self::with_peer(reporter, peer)
+        }
     }
 
     fn with_peer(reporter: Reporter, peer: Option<&VerifiedPeer>) -> Self {
@@ -70,7 +78,10 @@ impl SeriesKey {
             RefusalReason::PolicyDenied => "DENY",
             _ => "UF",
         };
-        Self { failure: Some(flag), ..self }
+        Self {
+            failure: Some(flag),
+            ..self
+        }
     }
 
     /// The types of the values allow no character that needs an escape.
@@ -82,8 +93,20 @@ impl SeriesKey {
         let (workload, cluster) =
             WorkloadInfo::identify(self.description.as_deref(), self.peer.as_ref(), clusters);
         let is_local = self.peer.is_none() && self.failure.is_none() && self.service.is_some();
-        let peer = (workload, if is_local { Some(local.clone()) } else { cluster }, self.peer.as_ref());
-        let (workload, id) = self.pod.as_ref().map(|(workload, id)| (workload.as_ref().clone(), id)).unzip();
+        let peer = (
+            workload,
+            if is_local {
+                Some(local.clone())
+            } else {
+                cluster
+            },
+            self.peer.as_ref(),
+        );
+        let (workload, id) = self
+            .pod
+            .as_ref()
+            .map(|(workload, id)| (workload.as_ref().clone(), id))
+            .unzip();
         let local = (workload.unwrap_or_default(), Some(local.clone()), id);
         let (reporter, security, source, mut destination) = match self.reporter {
             Reporter::Source => ("source", "", local, peer),
@@ -96,24 +119,48 @@ impl SeriesKey {
         }
         let mut labels = Vec::new();
         let mut add = |side: &str, name: &str, value: &str| {
-            labels
-                .push((format!("{side}{name}"), if value.is_empty() { "unknown" } else { value }.to_owned()));
+            labels.push((
+                format!("{side}{name}"),
+                if value.is_empty() { "unknown" } else { value }.to_owned(),
+            ));
         };
         add("", "reporter", reporter);
-        for (side, (workload, cluster, principal)) in [("source_", source), ("destination_", destination)] {
+        for (side, (workload, cluster, principal)) in
+            [("source_", source), ("destination_", destination)]
+        {
             add(side, "workload", &workload.name);
             add(side, "workload_namespace", &workload.namespace);
             add(side, "app", &workload.app);
             add(side, "version", &workload.version);
             add(side, "canonical_service", &workload.canonical_service);
             add(side, "canonical_revision", &workload.canonical_revision);
-            add(side, "cluster", cluster.as_ref().map_or("", |cluster| cluster.as_str()));
-            add(side, "principal", &principal.map(ToString::to_string).unwrap_or_default());
+            add(
+                side,
+                "cluster",
+                cluster.as_ref().map_or("", |cluster| cluster.as_str()),
+            );
+            add(
+                side,
+                "principal",
+                &principal.map(ToString::to_string).unwrap_or_default(),
+            );
         }
         let imported = service.map(ServiceId::host).unwrap_or_default();
-        add("destination_", "service", self.host.as_deref().unwrap_or(&imported));
-        add("destination_", "service_name", service.map_or("", |service| service.name.as_str()));
-        add("destination_", "service_namespace", service.map_or("", |service| service.namespace.as_str()));
+        add(
+            "destination_",
+            "service",
+            self.host.as_deref().unwrap_or(&imported),
+        );
+        add(
+            "destination_",
+            "service_name",
+            service.map_or("", |service| service.name.as_str()),
+        );
+        add(
+            "destination_",
+            "service_namespace",
+            service.map_or("", |service| service.namespace.as_str()),
+        );
         add("", "request_protocol", "tcp");
         add("", "response_flags", self.failure.unwrap_or("-"));
         add("", "connection_security_policy", security);

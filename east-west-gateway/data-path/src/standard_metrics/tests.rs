@@ -12,22 +12,34 @@ fn key(service: &str) -> SeriesKey {
 fn scrape(registry: &Registry, text: &str) -> Vec<u64> {
     let mut page = String::new();
     prometheus_client::encoding::text::encode(&mut page, registry).unwrap();
-    let lines = page.lines().filter(|line| !line.starts_with('#') && line.contains(text));
-    lines.map(|line| parse(line.rsplit(' ').next().unwrap())).collect()
+    let lines = page
+        .lines()
+        .filter(|line| !line.starts_with('#') && line.contains(text));
+    lines
+        .map(|line| parse(line.rsplit(' ').next().unwrap()))
+        .collect()
 }
 
 #[test]
 fn connection_has_the_labels_of_its_peer() {
     let mut registry = Registry::default();
-    let (metrics, config) =
-        (StandardMetrics::register(&mut registry, "isthmus_gateway"), gateway_config("west"));
+    let (metrics, config) = (
+        StandardMetrics::register(&mut registry, "isthmus_gateway"),
+        gateway_config("west"),
+    );
     let inbound = SeriesKey {
         reporter: Reporter::Destination,
         peer: Some(parse("spiffe://east.lab/ns/shop/sa/web")),
         description: Some("web-v2:shop:web:v2:web:v2:east:".into()),
         ..key("data/db")
     };
-    let connection = metrics.count(inbound, &config.trust.cluster, &config.trust.cluster_domains).unwrap();
+    let connection = metrics
+        .count(
+            inbound,
+            &config.trust.cluster,
+            &config.trust.cluster_domains,
+        )
+        .unwrap();
     connection.moved(Direction::ToClient, 30);
     connection.moved(Direction::ToServer, 100);
     let labels = concat!(
@@ -53,14 +65,27 @@ fn connection_has_the_labels_of_its_peer() {
 #[tokio::test(start_paused = true)]
 async fn series_are_bounded_and_expire_without_connections() {
     let mut registry = Registry::default();
-    let (metrics, config) =
-        (StandardMetrics::register(&mut registry, "isthmus_gateway"), gateway_config("west"));
-    let _open = metrics.count(key("demo/open"), &config.trust.cluster, &config.trust.cluster_domains);
+    let (metrics, config) = (
+        StandardMetrics::register(&mut registry, "isthmus_gateway"),
+        gateway_config("west"),
+    );
+    let _open = metrics.count(
+        key("demo/open"),
+        &config.trust.cluster,
+        &config.trust.cluster_domains,
+    );
     for number in 0..MAX_SERIES + 4 {
-        metrics.count(key(&format!("demo/s{number}")), &config.trust.cluster, &config.trust.cluster_domains);
+        metrics.count(
+            key(&format!("demo/s{number}")),
+            &config.trust.cluster,
+            &config.trust.cluster_domains,
+        );
     }
     assert_eq!(scrape(&registry, "opened_total").len(), MAX_SERIES);
-    assert_eq!(scrape(&registry, "isthmus_gateway_telemetry_dropped_total"), [5]);
+    assert_eq!(
+        scrape(&registry, "isthmus_gateway_telemetry_dropped_total"),
+        [5]
+    );
     tokio::time::advance(EXPIRY).await;
     assert_eq!(scrape(&registry, "opened_total"), [1]);
 }

@@ -34,7 +34,10 @@ struct DelayedFlush {
 
 impl DelayedFlush {
     fn start(task: &Waker) -> Arc<Self> {
-        let flush = Arc::new(Self { is_due: AtomicBool::new(false), task: task.clone() });
+        let flush = Arc::new(Self {
+            is_due: AtomicBool::new(false),
+            task: task.clone(),
+        });
         let _pending = pin!(yield_now()).poll(&mut Context::from_waker(&Arc::clone(&flush).into()));
         flush
     }
@@ -55,7 +58,11 @@ impl Wake for DelayedFlush {
 impl<S: AsyncWrite> BatchedIo<S> {
     /// Wraps the TLS stream.
     pub fn new(stream: S) -> Self {
-        Self { inner: BufWriter::with_capacity(BATCH, stream), flush: None, linger: None }
+        Self {
+            inner: BufWriter::with_capacity(BATCH, stream),
+            flush: None,
+            linger: None,
+        }
     }
 }
 
@@ -70,7 +77,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for BatchedIo<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for BatchedIo<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        data: &[u8],
+    ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.inner).poll_write(cx, data)
     }
 
@@ -88,7 +99,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for BatchedIo<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.inner.buffer().is_empty()
-            || !self.flush.get_or_insert_with(|| DelayedFlush::start(cx.waker())).will_wake(cx.waker())
+            || !self
+                .flush
+                .get_or_insert_with(|| DelayedFlush::start(cx.waker()))
+                .will_wake(cx.waker())
         {
             ready!(Pin::new(&mut self.inner).poll_flush(cx))?;
             self.flush = None;
@@ -102,7 +116,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for BatchedIo<S> {
             ready!(Pin::new(&mut self.inner).poll_shutdown(cx))?;
         }
         let mut discarded = [0; 1_024];
-        while self.linger.get_or_insert_with(|| Box::pin(sleep(LINGER))).as_mut().poll(cx).is_pending() {
+        while self
+            .linger
+            .get_or_insert_with(|| Box::pin(sleep(LINGER)))
+            .as_mut()
+            .poll(cx)
+            .is_pending()
+        {
             let mut read = ReadBuf::new(&mut discarded);
             if ready!(self.as_mut().poll_read(cx, &mut read)).is_err() || read.filled().is_empty() {
                 break;

@@ -34,7 +34,11 @@ impl SessionLoad {
     pub fn lease(self: &Arc<Self>) -> Lease {
         self.connections.fetch_add(1, Ordering::Relaxed);
         self.is_awaited.store(true, Ordering::Relaxed);
-        Lease { load: Arc::clone(self), stream: None, bytes: 0 }
+        Lease {
+            load: Arc::clone(self),
+            stream: None,
+            bytes: 0,
+        }
     }
 
     /// The number of connections.
@@ -53,7 +57,9 @@ impl SessionLoad {
     }
 
     pub(super) fn receivers(&self) -> MutexGuard<'_, Receivers> {
-        self.receivers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.receivers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -73,7 +79,9 @@ impl Lease {
 
     pub(super) fn record_read(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
-        self.load.read_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.load
+            .read_bytes
+            .fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     pub(super) fn record_write(&mut self, bytes: usize) {

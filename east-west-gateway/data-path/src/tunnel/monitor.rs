@@ -46,8 +46,18 @@ impl Monitor {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (timing, window) = (path.timing(), ReceiveWindow::new(Arc::clone(&load), budget));
         let (_pinger, pinged_at) = (path.add_pinger(), Instant::now());
-        let mut monitor =
-            Self { pings, _pinger, pinged_at, pending: None, activity, path, timing, load, window, ticks };
+        let mut monitor = Self {
+            pings,
+            _pinger,
+            pinged_at,
+            pending: None,
+            activity,
+            path,
+            timing,
+            load,
+            window,
+            ticks,
+        };
         monitor.ping();
         monitor
     }
@@ -65,8 +75,11 @@ impl Monitor {
             (self.pending, self.timing) = (None, self.path.timing());
         }
         // The session sends its new settings in its next poll.
-        self.window
-            .adjust(self.timing, |size| set_window(size).inspect(|()| cx.waker().wake_by_ref()).is_ok());
+        self.window.adjust(self.timing, |size| {
+            set_window(size)
+                .inspect(|()| cx.waker().wake_by_ref())
+                .is_ok()
+        });
         ready!(self.ticks.poll_tick(cx));
         self.timing = self.path.timing();
         self.window.release();

@@ -49,13 +49,20 @@ impl MovableStream {
     pub fn new(stream: TunnelStream, mover: Option<Box<dyn Mover>>) -> Self {
         Self {
             stream,
-            moving: mover.map(|mover| Box::new(Moving { mover: Some(mover), ..Moving::default() })),
+            moving: mover.map(|mover| {
+                Box::new(Moving {
+                    mover: Some(mover),
+                    ..Moving::default()
+                })
+            }),
         }
     }
 
     /// See [`TunnelStream::try_send`].
     pub fn try_send(&mut self, data: Bytes) -> io::Result<bool> {
-        self.moving.iter_mut().for_each(|moving| moving.unreported_bytes += data.len());
+        self.moving
+            .iter_mut()
+            .for_each(|moving| moving.unreported_bytes += data.len());
         self.stream.try_send(data)
     }
 }
@@ -64,7 +71,8 @@ impl Moving {
     /// Replaces `stream` as soon as the new one is there.
     fn advance(&mut self, cx: &mut Context<'_>, stream: &mut TunnelStream) {
         let Some(mover) = &mut self.mover else { return };
-        let Poll::Ready(next) = mover.poll_move(cx, std::mem::take(&mut self.unreported_bytes)) else {
+        let Poll::Ready(next) = mover.poll_move(cx, std::mem::take(&mut self.unreported_bytes))
+        else {
             return;
         };
         (self.mover, self.sent) = (None, None);
@@ -80,12 +88,21 @@ impl Moving {
 }
 
 impl AsyncRead for MovableStream {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         let Self { stream, moving } = self.get_mut();
-        let Some(moving) = moving else { return Pin::new(stream).poll_read(cx, buf) };
+        let Some(moving) = moving else {
+            return Pin::new(stream).poll_read(cx, buf);
+        };
         moving.advance(cx, stream);
         if !moving.has_peer_moved && !moving.has_peer_closed {
-            let (old, room) = (moving.previous.as_mut().unwrap_or(&mut *stream), buf.remaining());
+            let (old, room) = (
+                moving.previous.as_mut().unwrap_or(&mut *stream),
+                buf.remaining(),
+            );
             ready!(Pin::new(&mut *old).poll_read(cx, buf))?;
             if buf.remaining() < room || room == 0 {
                 moving.unreported_bytes += room - buf.remaining();
@@ -101,22 +118,35 @@ impl AsyncRead for MovableStream {
         } else if moving.mover.is_some() {
             Poll::Pending
         } else {
-            Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionReset, "the new session has ended")))
+            Poll::Ready(Err(io::Error::new(
+                io::ErrorKind::ConnectionReset,
+                "the new session has ended",
+            )))
         }
     }
 }
 
 impl AsyncWrite for MovableStream {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        data: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let Self { stream, moving } = self.get_mut();
-        let Some(moving) = moving else { return Pin::new(stream).poll_write(cx, data) };
+        let Some(moving) = moving else {
+            return Pin::new(stream).poll_write(cx, data);
+        };
         moving.advance(cx, stream);
         if let Some(sent) = &mut moving.sent {
             ready!(sent.as_mut().poll(cx));
             moving.sent = None;
         }
         let is_limited = moving.mover.is_some() && stream.is_shared();
-        let data = if is_limited { data.get(..SHARED_QUEUE).unwrap_or(data) } else { data };
+        let data = if is_limited {
+            data.get(..SHARED_QUEUE).unwrap_or(data)
+        } else {
+            data
+        };
         let written = ready!(Pin::new(&mut *stream).poll_write(cx, data))?;
         moving.unreported_bytes += written;
         if is_limited {
@@ -136,6 +166,8 @@ impl AsyncWrite for MovableStream {
 
 impl fmt::Debug for MovableStream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MovableStream").field("stream", &self.stream).finish_non_exhaustive()
+        f.debug_struct("MovableStream")
+            .field("stream", &self.stream)
+            .finish_non_exhaustive()
     }
 }

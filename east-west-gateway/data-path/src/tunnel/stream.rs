@@ -93,14 +93,17 @@ impl TunnelStream {
         let _reset = if self.is_shut_down {
             next.shut_down()
         } else {
-            self.to.send_trailers(HeaderMap::from_iter([(MOVED, HeaderValue::from(1))]))
+            self.to
+                .send_trailers(HeaderMap::from_iter([(MOVED, HeaderValue::from(1))]))
         };
     }
 
     /// After the last data: whether the peer continues in another session.
     pub(super) fn poll_is_continued(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
         let trailers = ready!(self.from.poll_trailers(cx)).map_err(failed)?;
-        Poll::Ready(Ok(trailers.is_some_and(|trailers| trailers.contains_key(MOVED))))
+        Poll::Ready(Ok(
+            trailers.is_some_and(|trailers| trailers.contains_key(MOVED))
+        ))
     }
 
     fn shut_down(&mut self) -> Result<(), h2::Error> {
@@ -108,12 +111,19 @@ impl TunnelStream {
             return Ok(());
         }
         // The peer can have closed on the old stream, and not yet on this one. The drop then resets it, which must not discard its end.
-        let end = if self.is_continuation { self.chunk(&[]) } else { Bytes::new() };
+        let end = if self.is_continuation {
+            self.chunk(&[])
+        } else {
+            Bytes::new()
+        };
         self.to.send_data(end, true)
     }
 
     fn chunk(&self, data: &[u8]) -> Bytes {
-        Bytes::from_owner(Chunk { padded: [&[0; PADDING], data].concat(), _unsent: self.unsent.subscribe() })
+        Bytes::from_owner(Chunk {
+            padded: [&[0; PADDING], data].concat(),
+            _unsent: self.unsent.subscribe(),
+        })
     }
 
     /// Sends all of `data`, or nothing and returns `false` if the receiver cannot accept it now.
@@ -163,15 +173,24 @@ impl AsyncRead for TunnelStream {
             buf.put_slice(&data);
             read += data.len();
         }
-        this.lease.iter_mut().for_each(|lease| lease.record_read(read));
+        this.lease
+            .iter_mut()
+            .for_each(|lease| lease.record_read(read));
         // The sender may send as much again.
-        this.from.flow_control().release_capacity(read).map_err(failed)?;
+        this.from
+            .flow_control()
+            .release_capacity(read)
+            .map_err(failed)?;
         Poll::Ready(Ok(()))
     }
 }
 
 impl AsyncWrite for TunnelStream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        data: &[u8],
+    ) -> Poll<io::Result<usize>> {
         self.to.reserve_capacity(data.len());
         // `poll_capacity` waits for a change, even if there is capacity.
         while self.to.capacity() == 0 && !data.is_empty() {
@@ -183,7 +202,9 @@ impl AsyncWrite for TunnelStream {
         let (accepted, _) = data.split_at(data.len().min(self.to.capacity()));
         let chunk = self.chunk(accepted);
         self.to.send_data(chunk, false).map_err(failed)?;
-        self.lease.iter_mut().for_each(|lease| lease.record_write(accepted.len()));
+        self.lease
+            .iter_mut()
+            .for_each(|lease| lease.record_write(accepted.len()));
         Poll::Ready(Ok(accepted.len()))
     }
 

@@ -19,10 +19,15 @@ struct Session {
 fn serve(client: tokio::io::DuplexStream) -> mpsc::UnboundedReceiver<TunnelStream> {
     let (streams, accepted) = mpsc::unbounded_channel();
     tokio::spawn(async move {
-        let mut session = server_options(5_000).handshake(BatchedIo::new(client)).await.unwrap();
+        let mut session = server_options(5_000)
+            .handshake(BatchedIo::new(client))
+            .await
+            .unwrap();
         while let Some(Ok((request, mut respond))) = session.accept().await {
             let to_client = respond.send_response(Response::new(()), false).unwrap();
-            streams.send(TunnelStream::new(to_client, request.into_body())).unwrap();
+            streams
+                .send(TunnelStream::new(to_client, request.into_body()))
+                .unwrap();
         }
     });
     accepted
@@ -31,9 +36,15 @@ fn serve(client: tokio::io::DuplexStream) -> mpsc::UnboundedReceiver<TunnelStrea
 impl Session {
     async fn start() -> Self {
         let (near, far) = tokio::io::duplex(4_096);
-        let (requests, session) = client_options().handshake(BatchedIo::new(near)).await.unwrap();
+        let (requests, session) = client_options()
+            .handshake(BatchedIo::new(near))
+            .await
+            .unwrap();
         tokio::spawn(session);
-        Self { requests, accepted: serve(far) }
+        Self {
+            requests,
+            accepted: serve(far),
+        }
     }
 
     async fn connect(&mut self) -> (TunnelStream, TunnelStream) {
@@ -52,7 +63,10 @@ async fn data_arrives_before_the_reset() {
     server.write_all(b"too many clients").await.unwrap();
     drop(server);
     let mut received = Vec::new();
-    assert_eq!(client.read_to_end(&mut received).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    assert_eq!(
+        client.read_to_end(&mut received).await.unwrap_err().kind(),
+        ErrorKind::ConnectionReset
+    );
     assert_eq!(received, b"too many clients");
 }
 
@@ -78,5 +92,8 @@ async fn session_ends_after_the_data_of_its_last_connection() {
         client.write_all(&vec![7; 2_000_000]).await.unwrap();
         client.shutdown().await.unwrap();
     });
-    assert_eq!(server.read_to_end(&mut Vec::new()).await.unwrap(), 2_000_000);
+    assert_eq!(
+        server.read_to_end(&mut Vec::new()).await.unwrap(),
+        2_000_000
+    );
 }

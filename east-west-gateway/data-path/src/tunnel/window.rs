@@ -24,7 +24,9 @@ pub struct WindowBudget(Arc<Semaphore>);
 
 impl Default for WindowBudget {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new((BUDGET_BYTES / MIN_WINDOW) as usize)))
+        Self(Arc::new(Semaphore::new(
+            (BUDGET_BYTES / MIN_WINDOW) as usize,
+        )))
     }
 }
 
@@ -49,7 +51,15 @@ pub(super) struct ReceiveWindow {
 impl ReceiveWindow {
     pub(super) fn new(load: Arc<SessionLoad>, budget: WindowBudget) -> Self {
         let (estimator, sampled_at) = (WindowEstimator::default(), Instant::now());
-        Self { load, budget, estimator, size: MIN_WINDOW, wanted: MIN_WINDOW, sampled_at, shrunk_at: None }
+        Self {
+            load,
+            budget,
+            estimator,
+            size: MIN_WINDOW,
+            wanted: MIN_WINDOW,
+            sampled_at,
+            shrunk_at: None,
+        }
     }
 
     /// Passes a changed size to `announce`. That fails while the peer has not acknowledged the previous one.
@@ -59,7 +69,9 @@ impl ReceiveWindow {
         } else if self.sampled_at.elapsed() >= timing.round_trip {
             let elapsed = std::mem::replace(&mut self.sampled_at, Instant::now()).elapsed();
             let bytes = self.load.read_bytes.swap(0, Ordering::Relaxed);
-            let needed = self.estimator.next(self.size, bytes, elapsed, timing.round_trip);
+            let needed = self
+                .estimator
+                .next(self.size, bytes, elapsed, timing.round_trip);
             self.wanted = self.acquire(needed);
         }
         if self.wanted != self.size && announce(self.wanted) {
@@ -94,7 +106,9 @@ impl ReceiveWindow {
                 return;
             }
         }
-        receivers.memory.truncate(permits(self.size.max(self.wanted)).max(unread));
+        receivers
+            .memory
+            .truncate(permits(self.size.max(self.wanted)).max(unread));
     }
 }
 

@@ -39,7 +39,10 @@ fn describe(status: &tonic::Status) -> String {
         root_cause = Some(cause);
     }
     let message = status.message();
-    match root_cause.map(ToString::to_string).filter(|cause| !message.contains(cause.as_str())) {
+    match root_cause
+        .map(ToString::to_string)
+        .filter(|cause| !message.contains(cause.as_str()))
+    {
         Some(cause) => format!("({}): {message}: {cause}", status.code()),
         None => format!("({}): {message}", status.code()),
     }

@@ -17,9 +17,10 @@ impl ConfigSource {
             validate(message, base.as_ref().map(|base| &*base.applied)).map(Some)
         };
         let restored = match self.store.load_configuration() {
-            Ok(messages) => {
-                messages.into_iter().try_fold(None, next).map_err(|error| chain(&error).to_string())
-            }
+            Ok(messages) => messages
+                .into_iter()
+                .try_fold(None, next)
+                .map_err(|error| chain(&error).to_string()),
             Err(error) => Err(chain(&error).to_string()),
         };
         match restored {
@@ -30,13 +31,22 @@ impl ConfigSource {
     }
 
     /// Fails for a patch of a rejected configuration, because only a new stream begins with a whole one.
-    pub(super) async fn handle_message(&mut self, message: wire::GatewayConfig) -> Result<(), SessionError> {
+    pub(super) async fn handle_message(
+        &mut self,
+        message: wire::GatewayConfig,
+    ) -> Result<(), SessionError> {
         let version = message.version.clone();
         let patch = (!message.base_version.is_empty()).then(|| message.clone());
         match validate(message, self.proxy.current().as_deref()) {
             Ok(mut valid) => {
-                if let Err(error) = self.store_configuration(Arc::clone(&valid.applied), patch).await {
-                    valid.problems.push(format!("cannot write the configuration to disk: {}", chain(&error)));
+                if let Err(error) = self
+                    .store_configuration(Arc::clone(&valid.applied), patch)
+                    .await
+                {
+                    valid.problems.push(format!(
+                        "cannot write the configuration to disk: {}",
+                        chain(&error)
+                    ));
                     tracing::error!(error = %chain(&error), "cannot write the configuration to disk");
                 }
                 self.apply(valid);
@@ -45,8 +55,16 @@ impl ConfigSource {
             Err(error) => {
                 self.proxy.metrics.record_configuration(false);
                 let problem = chain(&error).to_string();
-                tracing::warn!(version, error = problem, "configuration rejected, keeping the last one");
-                self.last_result = Some(ApplyResult { version, applied: false, problems: vec![problem] });
+                tracing::warn!(
+                    version,
+                    error = problem,
+                    "configuration rejected, keeping the last one"
+                );
+                self.last_result = Some(ApplyResult {
+                    version,
+                    applied: false,
+                    problems: vec![problem],
+                });
             }
         }
         Ok(())
@@ -60,18 +78,32 @@ impl ConfigSource {
         let mut store = self.store.clone();
         let save = move || (store.save_configuration(&applied, patch.as_ref()), store);
         // Otherwise the process ends, or the writer panicked, which is logged.
-        let Ok((written, store)) = tokio::task::spawn_blocking(save).await else { return Ok(()) };
+        let Ok((written, store)) = tokio::task::spawn_blocking(save).await else {
+            return Ok(());
+        };
         self.store = store;
         written
     }
 
     fn apply(&mut self, valid: ValidConfig) {
-        let ValidConfig { applied, bundles, problems } = valid;
+        let ValidConfig {
+            applied,
+            bundles,
+            problems,
+        } = valid;
         for problem in &problems {
             tracing::warn!(problem, "ignoring invalid part of the configuration");
         }
-        self.last_result = Some(ApplyResult { version: applied.version.clone(), applied: true, problems });
-        let has_same_drains = applied.config.drains.keys().eq(self.drained_connections.keys());
+        self.last_result = Some(ApplyResult {
+            version: applied.version.clone(),
+            applied: true,
+            problems,
+        });
+        let has_same_drains = applied
+            .config
+            .drains
+            .keys()
+            .eq(self.drained_connections.keys());
         self.proxy.apply(applied, bundles);
         if !has_same_drains {
             self.count_drained_connections();

@@ -14,20 +14,30 @@ use super::{AgentClient, ConfigSource};
 impl ConfigSource {
     /// The current certificate, unless it must be replaced immediately because its CA no longer signs.
     fn own_identity(&self) -> Option<Arc<Identity>> {
-        self.proxy.identity.get().filter(|identity| renewal::is_current(identity, &self.proxy.bundles.load()))
+        self.proxy
+            .identity
+            .get()
+            .filter(|identity| renewal::is_current(identity, &self.proxy.bundles.load()))
     }
 
     /// Id of the CA that signed the current certificate, for the report to the agent; empty if no known CA did.
     pub(super) fn signer(&self) -> Vec<u8> {
         let identity = self.proxy.identity.get();
-        let by = identity.and_then(|identity| renewal::signer(&identity, &self.proxy.bundles.load()).ok());
+        let by = identity
+            .and_then(|identity| renewal::signer(&identity, &self.proxy.bundles.load()).ok());
         by.map(|id| id.0.to_vec()).unwrap_or_default()
     }
 
     /// Waits until the certificate is due for renewal. Waits forever before the first configuration, which names the
     /// trust domain.
-    pub(super) fn renewal_due(&self, domain: Option<&TrustDomain>) -> impl Future<Output = ()> + use<> {
-        let at = domain.map(|domain| self.schedule.next(self.own_identity().as_deref(), &gateway_id(domain)));
+    pub(super) fn renewal_due(
+        &self,
+        domain: Option<&TrustDomain>,
+    ) -> impl Future<Output = ()> + use<> {
+        let at = domain.map(|domain| {
+            self.schedule
+                .next(self.own_identity().as_deref(), &gateway_id(domain))
+        });
         async move {
             match at {
                 Some(at) => tokio::time::sleep_until(at).await,
@@ -37,9 +47,14 @@ impl ConfigSource {
     }
 
     pub(super) async fn renew_if_due(&mut self, client: &mut AgentClient) {
-        let Some(applied) = self.proxy.current() else { return };
+        let Some(applied) = self.proxy.current() else {
+            return;
+        };
         let domain = &applied.config.trust.trust_domain;
-        if !self.schedule.is_due(self.own_identity().as_deref(), &gateway_id(domain)) {
+        if !self
+            .schedule
+            .is_due(self.own_identity().as_deref(), &gateway_id(domain))
+        {
             return;
         }
         match self.renew(client, domain).await {
@@ -51,8 +66,13 @@ impl ConfigSource {
         }
     }
 
-    async fn renew(&mut self, client: &mut AgentClient, domain: &TrustDomain) -> Result<(), RenewalError> {
-        let sign = |csr| async move { Ok(client.issue(IssueRequest { csr }).await?.into_inner().chain) };
+    async fn renew(
+        &mut self,
+        client: &mut AgentClient,
+        domain: &TrustDomain,
+    ) -> Result<(), RenewalError> {
+        let sign =
+            |csr| async move { Ok(client.issue(IssueRequest { csr }).await?.into_inner().chain) };
         let identity = renewal::issue(&gateway_id(domain), &self.proxy.bundles, sign).await?;
         self.store.save_identity(&identity)?;
         tracing::info!(id = %identity.id(), "certificate issued");

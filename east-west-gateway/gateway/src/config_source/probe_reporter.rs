@@ -32,7 +32,12 @@ impl ProbeReporter {
     pub(super) fn new(gateway: &str, links: &PeerLinks, traffic: PeerTraffic) -> Self {
         let mut links = links.subscribe();
         links.mark_changed();
-        Self { gateway: gateway.to_owned(), links, traffic, last_report: None }
+        Self {
+            gateway: gateway.to_owned(),
+            links,
+            traffic,
+            last_report: None,
+        }
     }
 
     /// Waits for new probe results.
@@ -48,7 +53,12 @@ impl ProbeReporter {
         let clusters = summary(&self.links.borrow_and_update(), &self.traffic);
         let reachability: Reachability = clusters
             .iter()
-            .map(|line| (line.cluster.clone(), (line.answers, line.unreachable.clone(), line.relays.len())))
+            .map(|line| {
+                (
+                    line.cluster.clone(),
+                    (line.answers, line.unreachable.clone(), line.relays.len()),
+                )
+            })
             .collect();
         let is_current = |(at, last_report): &(Instant, Reachability)| {
             *last_report == reachability && at.elapsed() < REPORT_INTERVAL
@@ -56,7 +66,10 @@ impl ProbeReporter {
         if self.last_report.as_ref().is_some_and(is_current) {
             return;
         }
-        let request = wire::ProbedRequest { gateway: self.gateway.clone(), clusters };
+        let request = wire::ProbedRequest {
+            gateway: self.gateway.clone(),
+            clusters,
+        };
         // An older agent does not support this call. That must not affect the session.
         if let Ok(Err(status)) = timeout(CALL_TIMEOUT, agent.probed(request)).await {
             tracing::debug!(%status, "the agent did not accept the probe results");

@@ -93,8 +93,10 @@ impl Store {
                 room - patch.len()
             }
             _ => {
-                let whole =
-                    wire::GatewayConfig { version: applied.version.clone(), ..(&applied.config).into() };
+                let whole = wire::GatewayConfig {
+                    version: applied.version.clone(),
+                    ..(&applied.config).into()
+                };
                 let bytes = [HEADER, &whole.encode_length_delimited_to_vec()].concat();
                 files::write_atomic(&self.configuration, &bytes, MODE)?;
                 MAX_PATCHES
@@ -107,13 +109,19 @@ impl Store {
     pub fn load_configuration(&self) -> Result<Vec<wire::GatewayConfig>, StoreError> {
         let path = &self.configuration;
         let max_bytes = (MAX_LOCAL_MESSAGE_BYTES + 2 * MAX_PATCHES) as u64;
-        let Some(bytes) = if_exists(files::read_bounded(path, max_bytes))? else { return Ok(Vec::new()) };
-        let damaged = |source| StoreError::Damaged { path: path.clone(), source };
+        let Some(bytes) = if_exists(files::read_bounded(path, max_bytes))? else {
+            return Ok(Vec::new());
+        };
+        let damaged = |source| StoreError::Damaged {
+            path: path.clone(),
+            source,
+        };
         if let Some(mut rest) = bytes.strip_prefix(HEADER) {
             let whole = wire::GatewayConfig::decode_length_delimited(&mut rest).map_err(damaged)?;
             // A crash can leave a part of the last patch, which was never applied.
             let next = || wire::GatewayConfig::decode_length_delimited(&mut rest).ok();
-            let patches = std::iter::from_fn(next).take_while(|patch| !patch.base_version.is_empty());
+            let patches =
+                std::iter::from_fn(next).take_while(|patch| !patch.base_version.is_empty());
             Ok(std::iter::once(whole).chain(patches).collect())
         } else if let Some(whole) = bytes.strip_prefix(HEADER_1) {
             Ok(vec![wire::GatewayConfig::decode(whole).map_err(damaged)?])
@@ -141,7 +149,10 @@ impl Store {
         let (chain, key) = text.split_at(text.find(KEY_START).unwrap_or(text.len()));
         Identity::from_pem(chain, key)
             .map(Some)
-            .map_err(|source| StoreError::Identity { path: self.identity.clone(), source })
+            .map_err(|source| StoreError::Identity {
+                path: self.identity.clone(),
+                source,
+            })
     }
 }
 

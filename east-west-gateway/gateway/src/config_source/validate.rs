@@ -54,7 +54,13 @@ pub fn validate(
         _ => return Err(InvalidConfig::Base),
     };
     let (bundles, invalid) = BundleSet::from_bundles(config.trust.bundles.values());
-    let problems =
-        invalid.into_iter().map(|(domain, error)| format!("bundle of {domain}: {error}")).collect();
-    Ok(ValidConfig { applied: Arc::new(AppliedConfig { version, config }), bundles, problems })
+    let problems = invalid
+        .into_iter()
+        .map(|(domain, error)| format!("bundle of {domain}: {error}"))
+        .collect();
+    Ok(ValidConfig {
+        applied: Arc::new(AppliedConfig { version, config }),
+        bundles,
+        problems,
+    })
 }

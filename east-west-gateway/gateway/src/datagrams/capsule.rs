@@ -34,20 +34,26 @@ impl Decoder for Capsules {
 
     fn decode(&mut self, from: &mut BytesMut) -> io::Result<Option<Bytes>> {
         loop {
-            let skipped = usize::try_from(self.skip).unwrap_or(usize::MAX).min(from.len());
+            let skipped = usize::try_from(self.skip)
+                .unwrap_or(usize::MAX)
+                .min(from.len());
             from.advance(skipped);
             self.skip -= skipped as u64;
             let mut rest: &[u8] = from;
-            let (Some(kind), Some(length)) = (number(&mut rest), number(&mut rest)) else { return Ok(None) };
+            let (Some(kind), Some(length)) = (number(&mut rest), number(&mut rest)) else {
+                return Ok(None);
+            };
             let header = from.len() - rest.len();
             if kind != DATAGRAM {
                 from.advance(header);
                 self.skip = length;
                 continue;
             }
-            let length = usize::try_from(length).ok().filter(|length| *length <= MAX_DATAGRAM + 8);
-            let length =
-                length.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "capsule too long"))?;
+            let length = usize::try_from(length)
+                .ok()
+                .filter(|length| *length <= MAX_DATAGRAM + 8);
+            let length = length
+                .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "capsule too long"))?;
             if rest.len() < length {
                 from.reserve(header + length - from.len());
                 return Ok(None);
@@ -68,7 +74,9 @@ fn number(from: &mut &[u8]) -> Option<u64> {
     let length = 1 << (from.first()? >> 6);
     let (bytes, rest) = from.split_at_checked(length)?;
     *from = rest;
-    let value = bytes.iter().fold(0, |value: u64, byte| (value << 8) | u64::from(*byte));
+    let value = bytes
+        .iter()
+        .fold(0, |value: u64, byte| (value << 8) | u64::from(*byte));
     // Without the two bits.
     Some(value & (u64::MAX >> (66 - 8 * length)))
 }
@@ -82,20 +90,26 @@ mod tests {
 
     /// All datagrams of a stream that arrives in parts of this size.
     fn decode(stream: &[u8], part: usize) -> io::Result<Vec<Bytes>> {
-        let (mut capsules, mut buffer, mut found) = (Capsules::default(), BytesMut::new(), Vec::new());
+        let (mut capsules, mut buffer, mut found) =
+            (Capsules::default(), BytesMut::new(), Vec::new());
         for part in stream.chunks(part) {
             buffer.extend_from_slice(part);
             while let Some(datagram) = capsules.decode(&mut buffer)? {
                 found.push(datagram);
             }
-            assert!(buffer.len() <= MAX_DATAGRAM + 16, "{} bytes are buffered", buffer.len());
+            assert!(
+                buffer.len() <= MAX_DATAGRAM + 16,
+                "{} bytes are buffered",
+                buffer.len()
+            );
         }
         Ok(found)
     }
 
     #[test]
     fn datagrams_are_read_as_they_were_written() {
-        let sent = [0, 1, 62, 63, 64, 1_200, 16_382, 16_383, MAX_DATAGRAM].map(|size| vec![7; size]);
+        let sent =
+            [0, 1, 62, 63, 64, 1_200, 16_382, 16_383, MAX_DATAGRAM].map(|size| vec![7; size]);
         let stream: Vec<u8> = sent.iter().flat_map(|datagram| encode(datagram)).collect();
         for part in [1, 1_000, stream.len()] {
             assert_eq!(decode(&stream, part).unwrap(), sent);
@@ -108,7 +122,10 @@ mod tests {
         let unknown_context = [0, 3, 2, 8, 8];
         let stream = [&unknown_type[..], &unknown_context, &encode(b"known")].concat();
         assert_eq!(decode(&stream, 100).unwrap(), ["known"]);
-        assert!(decode(&[0, 0x80, 0x10, 0, 0], 9).is_err(), "longer than a datagram can be");
+        assert!(
+            decode(&[0, 0x80, 0x10, 0, 0], 9).is_err(),
+            "longer than a datagram can be"
+        );
         // A capsule of the greatest length, of which little arrives.
         let endless = [&[0x17, 0xff][..], &[0xff; 200_000]].concat();
         assert_eq!(decode(&endless, 50_000).unwrap(), Vec::<Bytes>::new());

@@ -56,8 +56,13 @@ struct Listener {
 /// Serves clients. Dropping the future ends their sessions.
 pub async fn serve(socket: DatagramSocket<UdpSocket>, proxy: Arc<ProxyState>, port: ServicePortId) {
     let socket = Arc::new(socket);
-    let mut listener =
-        Listener { proxy, port, socket: Arc::clone(&socket), sessions: HashMap::new(), sweep_at: MIN_SWEEP };
+    let mut listener = Listener {
+        proxy,
+        port,
+        socket: Arc::clone(&socket),
+        sessions: HashMap::new(),
+        sweep_at: MIN_SWEEP,
+    };
     // Fails only while the runtime shuts down.
     while let Ok(()) = socket.socket.readable().await {
         let received = socket.socket.try_io(Interest::READABLE, || {
@@ -99,15 +104,30 @@ impl Listener {
             self.sweep_at = MIN_SWEEP.max(self.sessions.len() * 2);
         }
         let Some(permit) = self.proxy.udp_permits.try_acquire(client.address.ip()) else {
-            return self.proxy.metrics.connection_refused(RefusalReason::TooManyConnections);
+            return self
+                .proxy
+                .metrics
+                .connection_refused(RefusalReason::TooManyConnections);
         };
         let (session, received) = mpsc::channel(MAX_WAITING);
         // The queue is new, so it has room.
         let _queued = session.try_send(datagram);
         self.sessions.insert(client, session);
-        let link = Link::Client { received, socket: Arc::clone(&self.socket), client };
-        let session = run(Arc::clone(&self.proxy), self.port.clone(), client.address, link, permit);
-        self.proxy.connections.spawn("session of datagrams", session);
+        let link = Link::Client {
+            received,
+            socket: Arc::clone(&self.socket),
+            client,
+        };
+        let session = run(
+            Arc::clone(&self.proxy),
+            self.port.clone(),
+            client.address,
+            link,
+            permit,
+        );
+        self.proxy
+            .connections
+            .spawn("session of datagrams", session);
     }
 }
 
@@ -119,10 +139,14 @@ async fn run(
     _permit: Permit,
 ) {
     match connect(&proxy, &port, address).await {
-        Ok((server, tracked)) => super::relay(&proxy, Direction::Egress, [client, server], tracked).await,
+        Ok((server, tracked)) => {
+            super::relay(&proxy, Direction::Egress, [client, server], tracked).await
+        }
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
-            proxy.traffic.failed(proxy.traffic_key(&port.service, None, TrafficProtocol::Udp));
+            proxy
+                .traffic
+                .failed(proxy.traffic_key(&port.service, None, TrafficProtocol::Udp));
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "datagrams rejected");
         }
     }
@@ -136,11 +160,19 @@ async fn connect(
 ) -> Result<(Link, TrackedConnection), RefusalReason> {
     let started = Instant::now();
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
-    let import = applied.config.udp_egress.get(port).ok_or(RefusalReason::UnknownName)?;
+    let import = applied
+        .config
+        .udp_egress
+        .get(port)
+        .ok_or(RefusalReason::UnknownName)?;
     if import.groups.is_empty() {
         return Err(RefusalReason::NoEndpoint);
     }
-    let key = if import.sticky { ClientKey::of(client.ip()) } else { ClientKey::of_port(client) };
+    let key = if import.sticky {
+        ClientKey::of(client.ip())
+    } else {
+        ClientKey::of_port(client)
+    };
     let health = |target: &Target| proxy.health.status(None, target);
     let mut order = pick::targets(import, Choice::Client(key), MAX_ATTEMPTS, health).into_iter();
     let dial = |target| open(proxy, target, client);
@@ -152,13 +184,24 @@ async fn connect(
             proxy.traffic.attempt_failed(&port.service, &target.cluster);
             continue;
         };
-        let session =
-            DatagramSession { direction: Direction::Egress, port: port.clone(), peer, to: target.address };
-        let tracked =
-            proxy.tracker.register(ConnectionKind::Datagrams(Box::new(session))).map_err(refusal)?;
+        let session = DatagramSession {
+            direction: Direction::Egress,
+            port: port.clone(),
+            peer,
+            to: target.address,
+        };
+        let tracked = proxy
+            .tracker
+            .register(ConnectionKind::Datagrams(Box::new(session)))
+            .map_err(refusal)?;
         let key = proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Udp);
         let traffic = proxy.traffic.connected(key, started, 0);
-        return Ok((server, tracked.with_peer(watch_peer(proxy, target)).with_traffic(traffic)));
+        return Ok((
+            server,
+            tracked
+                .with_peer(watch_peer(proxy, target))
+                .with_traffic(traffic),
+        ));
     }
     Err(RefusalReason::Unreachable)
 }
@@ -169,12 +212,31 @@ async fn open(
     target: &Target,
     client: SocketAddr,
 ) -> Result<Option<(Link, Option<VerifiedPeer>)>, DialError> {
-    let Via::Mtls { sni, trust_domain, expect } = &target.via else {
-        return Ok(Some((Link::endpoint(target.address).map_err(DialError::Connect)?, None)));
+    let Via::Mtls {
+        sni,
+        trust_domain,
+        expect,
+    } = &target.via
+    else {
+        return Ok(Some((
+            Link::endpoint(target.address).map_err(DialError::Connect)?,
+            None,
+        )));
     };
-    let Some(request) = ConnectRequest::of_sni(sni, Transport::Udp, Some(client)) else { return Ok(None) };
-    let mtls = MtlsTarget { address: target.address, sni, trust_domain, expect };
-    let opened = proxy.peers.pool(&peer_of(target)).open(mtls, &request).await?;
+    let Some(request) = ConnectRequest::of_sni(sni, Transport::Udp, Some(client)) else {
+        return Ok(None);
+    };
+    let mtls = MtlsTarget {
+        address: target.address,
+        sni,
+        trust_domain,
+        expect,
+    };
+    let opened = proxy
+        .peers
+        .pool(&peer_of(target))
+        .open(mtls, &request)
+        .await?;
     Ok(match opened {
         Opened::Stream(Ok(stream), server) => Some((Link::gateway(stream), Some(server))),
         // Gateways of older releases do not forward datagrams.

@@ -38,14 +38,22 @@ impl Opened {
         let _permit = permit.ok_or(RefusalReason::TooManyConnections)?;
         let now = proxy.current().ok_or(RefusalReason::NotReady)?;
         let route = authorize_datagrams(&now.config, &request.target, &caller.id)?;
-        let _admitted = proxy.admission.admit(&request.target, Some(route.cluster))?;
-        let key = if route.service.sticky { ClientKey::of(client.ip()) } else { ClientKey::of_port(client) };
+        let _admitted = proxy
+            .admission
+            .admit(&request.target, Some(route.cluster))?;
+        let key = if route.service.sticky {
+            ClientKey::of(client.ip())
+        } else {
+            ClientKey::of_port(client)
+        };
         // There is no handshake, so an endpoint that refused datagrams gets none until a retry is due.
         let is_usable = |endpoint: &SocketAddr| {
             proxy.health.status(None, *endpoint) <= TargetHealth::RetryDue
                 && proxy.health.may_dial(None, *endpoint)
         };
-        let endpoint = order(route.service, &request.subset, Some(key))?.into_iter().find(is_usable);
+        let endpoint = order(route.service, &request.subset, Some(key))?
+            .into_iter()
+            .find(is_usable);
         let endpoint = endpoint.ok_or(RefusalReason::NoEndpoint)?;
         let session = DatagramSession {
             direction: Direction::Ingress,
@@ -53,15 +61,33 @@ impl Opened {
             peer: Some(caller.clone()),
             to: endpoint,
         };
-        let tracked =
-            proxy.tracker.register(ConnectionKind::Datagrams(Box::new(session))).map_err(refusal)?;
+        let tracked = proxy
+            .tracker
+            .register(ConnectionKind::Datagrams(Box::new(session)))
+            .map_err(refusal)?;
         let endpoint = Link::endpoint(endpoint).map_err(|_no_route| RefusalReason::Unreachable)?;
-        Ok(Self { endpoint, tracked, _admitted, _permit })
+        Ok(Self {
+            endpoint,
+            tracked,
+            _admitted,
+            _permit,
+        })
     }
 
     /// Forwards datagrams until the session ends.
     pub(crate) async fn relay(self, proxy: &ProxyState, client: MovableStream) {
-        let Self { endpoint, tracked, _admitted, _permit } = self;
-        super::relay(proxy, Direction::Ingress, [Link::gateway(client), endpoint], tracked).await;
+        let Self {
+            endpoint,
+            tracked,
+            _admitted,
+            _permit,
+        } = self;
+        super::relay(
+            proxy,
+            Direction::Ingress,
+            [Link::gateway(client), endpoint],
+            tracked,
+        )
+        .await;
     }
 }

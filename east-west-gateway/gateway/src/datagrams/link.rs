@@ -26,7 +26,11 @@ thread_local! {
 #[derive(Debug)]
 pub(super) enum Link {
     /// A local client. Its datagrams arrive at the socket of the listener.
-    Client { received: mpsc::Receiver<Bytes>, socket: Arc<DatagramSocket<UdpSocket>>, client: Client },
+    Client {
+        received: mpsc::Receiver<Bytes>,
+        socket: Arc<DatagramSocket<UdpSocket>>,
+        client: Client,
+    },
     /// An endpoint.
     Endpoint(UdpSocket),
     /// A gateway of another cluster.
@@ -35,7 +39,11 @@ pub(super) enum Link {
 
 impl Link {
     pub(super) fn endpoint(address: SocketAddr) -> io::Result<Self> {
-        let any = if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        let any = if address.is_ipv4() {
+            Ipv4Addr::UNSPECIFIED.into()
+        } else {
+            Ipv6Addr::UNSPECIFIED.into()
+        };
         let socket = std::net::UdpSocket::bind(SocketAddr::new(any, 0))?;
         socket.connect(address)?;
         socket.set_nonblocking(true)?;
@@ -55,11 +63,15 @@ impl Link {
                 let ready = socket.ready(Interest::READABLE | Interest::ERROR).await?;
                 let received = if ready.is_error() {
                     let no_error = || io::ErrorKind::WouldBlock.into();
-                    socket.try_io(Interest::ERROR, || Err(socket.take_error()?.unwrap_or_else(no_error)))
+                    socket.try_io(Interest::ERROR, || {
+                        Err(socket.take_error()?.unwrap_or_else(no_error))
+                    })
                 } else {
                     BUFFER.with_borrow_mut(|buffer| {
                         let length = socket.try_recv(buffer)?;
-                        Ok(Bytes::copy_from_slice(buffer.get(..length).unwrap_or_default()))
+                        Ok(Bytes::copy_from_slice(
+                            buffer.get(..length).unwrap_or_default(),
+                        ))
                     })
                 };
                 match received {

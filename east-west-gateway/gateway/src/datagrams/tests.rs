@@ -35,7 +35,11 @@ impl AsyncRead for Sent {
 }
 
 impl AsyncWrite for Sent {
-    fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, data: &[u8]) -> Poll<std::io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+        data: &[u8],
+    ) -> Poll<std::io::Result<usize>> {
         Poll::Ready(Ok(data.len()))
     }
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<std::io::Result<()>> {
@@ -53,9 +57,14 @@ async fn session() -> Vec<u8> {
     let name = "outbound_.80_._.echo.demo.svc.clusterset.local";
     let mut streams = Vec::new();
     for transport in [Transport::Tcp, Transport::Udp] {
-        let request = ConnectRequest::of_sni(name, transport, Some("10.0.0.1:4711".parse().unwrap()));
-        let (_, mut stream) = requests.send_request(request.unwrap().to_http().unwrap(), false).unwrap();
-        stream.send_data([encode(b"first"), encode(&[7; 100])].concat().into(), false).unwrap();
+        let request =
+            ConnectRequest::of_sni(name, transport, Some("10.0.0.1:4711".parse().unwrap()));
+        let (_, mut stream) = requests
+            .send_request(request.unwrap().to_http().unwrap(), false)
+            .unwrap();
+        stream
+            .send_data([encode(b"first"), encode(&[7; 100])].concat().into(), false)
+            .unwrap();
         streams.push(stream);
     }
     let sending = tokio::spawn(connection);
@@ -71,11 +80,17 @@ fn serve(sent: Vec<u8>) -> (usize, usize) {
     let (mut requests, mut datagrams) = (0, 0);
     let mut options = server::Builder::new();
     options.enable_connect_protocol();
-    let handshake = options.handshake::<_, Bytes>(Sent(Cursor::new(sent))).now_or_never();
-    let Some(Ok(mut session)) = handshake else { return (0, 0) };
+    let handshake = options
+        .handshake::<_, Bytes>(Sent(Cursor::new(sent)))
+        .now_or_never();
+    let Some(Ok(mut session)) = handshake else {
+        return (0, 0);
+    };
     let mut links = Vec::new();
     while let Some(Some(Ok((request, mut respond)))) = session.accept().now_or_never() {
-        let Ok(parsed) = ConnectRequest::from_http(&request) else { continue };
+        let Ok(parsed) = ConnectRequest::from_http(&request) else {
+            continue;
+        };
         requests += 1;
         let response = Response::builder().status(StatusCode::OK).body(()).unwrap();
         if let Ok(stream) = respond.send_response(response, false)
@@ -98,7 +113,8 @@ fn serve(sent: Vec<u8>) -> (usize, usize) {
 /// The variable `ISTHMUS_FUZZ_INPUTS` sets their number, when the test is built.
 #[tokio::test]
 async fn changed_sessions_are_handled() {
-    let count: u32 = option_env!("ISTHMUS_FUZZ_INPUTS").map_or(20_000, |count| count.parse().unwrap());
+    let count: u32 =
+        option_env!("ISTHMUS_FUZZ_INPUTS").map_or(20_000, |count| count.parse().unwrap());
     let session = session().await;
     assert_eq!(serve(session.clone()), (2, 2));
     let (mut random, mut found) = (StdRng::seed_from_u64(1), (0, 0));

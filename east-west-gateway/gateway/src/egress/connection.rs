@@ -33,14 +33,24 @@ struct ConnectedUpstream {
 
 pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: ServicePortId) {
     let accepted_at = Instant::now();
-    let Accepted { stream: mut client, client: address, permit: _permit } = accepted;
+    let Accepted {
+        stream: mut client,
+        client: address,
+        permit: _permit,
+    } = accepted;
     match connect(&proxy, &mut client, address, &port, accepted_at).await {
         Ok(upstream) => relay_data(&proxy, client, upstream).await,
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
-            if matches!(reason, RefusalReason::Unreachable | RefusalReason::NoEndpoint) {
-                proxy.traffic.failed(proxy.traffic_key(&port.service, None, TrafficProtocol::Tcp));
-                proxy.count(|| SeriesKey::new(Reporter::Source, &port.service, None).failed(reason));
+            if matches!(
+                reason,
+                RefusalReason::Unreachable | RefusalReason::NoEndpoint
+            ) {
+                proxy
+                    .traffic
+                    .failed(proxy.traffic_key(&port.service, None, TrafficProtocol::Tcp));
+                proxy
+                    .count(|| SeriesKey::new(Reporter::Source, &port.service, None).failed(reason));
             }
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "outbound connection refused");
             // A reset shows the client that the connection failed, instead of an empty response.
@@ -59,7 +69,11 @@ async fn connect(
     accepted_at: Instant,
 ) -> Result<ConnectedUpstream, RefusalReason> {
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
-    let outbound = applied.config.egress.get(port).ok_or(RefusalReason::UnknownName)?;
+    let outbound = applied
+        .config
+        .egress
+        .get(port)
+        .ok_or(RefusalReason::UnknownName)?;
     if outbound.groups.is_empty() {
         return Err(RefusalReason::NoEndpoint);
     }
@@ -69,14 +83,20 @@ async fn connect(
     let mut order = pick::targets(outbound, choice, MAX_ATTEMPTS, health).into_iter();
     let mut buffered = Vec::new();
     let needs_detection = outbound.app == AppProtocol::Undeclared
-        && outbound.targets().any(|target| target.via.reaches_workload());
+        && outbound
+            .targets()
+            .any(|target| target.via.reaches_workload());
     let is_http = needs_detection
-        && detect_http(client, &mut buffered).await.map_err(|_disconnected| RefusalReason::ClientClosed)?;
+        && detect_http(client, &mut buffered)
+            .await
+            .map_err(|_disconnected| RefusalReason::ClientClosed)?;
     let dial = |target| dial_target(proxy, target, address, is_http, key);
     while let Some((target, mut server)) = connect_first(proxy, port, &mut order, dial).await {
         proxy.health.record_success(None, target);
-        let kind =
-            ConnectionKind::Outbound { port: port.clone(), server: server.peer().cloned().map(Box::new) };
+        let kind = ConnectionKind::Outbound {
+            port: port.clone(),
+            server: server.peer().cloned().map(Box::new),
+        };
         let tracked = match proxy.tracker.register(kind) {
             Ok(tracked) => tracked,
             // The gateway was revoked during the handshake. Another one may still be trusted.
@@ -84,7 +104,9 @@ async fn connect(
             Err(_) => return Err(RefusalReason::UnknownName),
         };
         if target.cluster == applied.config.trust.cluster {
-            tracked.endpoint_recorder().record(Some(target.address.ip()));
+            tracked
+                .endpoint_recorder()
+                .record(Some(target.address.ip()));
         }
         // Without another target, the client gains nothing from a reset, and its connection can outlast a short outage.
         let can_fail_over = outbound
@@ -95,23 +117,33 @@ async fn connect(
         match send_buffered(client, key, &mut server, &mut buffered, &mut tracked).await {
             ConnectReply::Connected => {
                 proxy.health.record_success(Some(port), target);
-                proxy.metrics.bytes(Direction::Egress).from_client.inc_by(buffered.len() as u64);
+                proxy
+                    .metrics
+                    .bytes(Direction::Egress)
+                    .from_client
+                    .inc_by(buffered.len() as u64);
                 tracked.counted =
                     proxy.count(|| SeriesKey::new(Reporter::Source, &port.service, server.peer()));
                 tracked
                     .counted
                     .iter()
                     .for_each(|counted| counted.moved(relay::Direction::ToServer, buffered.len()));
-                let mut key = proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Tcp);
+                let mut key =
+                    proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Tcp);
                 // A sidecar with telemetry reports this connection for the graph, and knows its requests.
                 if server.peer().is_some_and(|peer| peer.description.is_some()) {
                     key.edge = None;
                 }
                 let traffic = proxy.traffic.connected(key, accepted_at, buffered.len());
-                return Ok(ConnectedUpstream { server, tracked: tracked.with_traffic(traffic) });
+                return Ok(ConnectedUpstream {
+                    server,
+                    tracked: tracked.with_traffic(traffic),
+                });
             }
             ConnectReply::Unreachable => {
-                proxy.health.record_failure(HealthKey::new(Some(port), target), Failure::Refused);
+                proxy
+                    .health
+                    .record_failure(HealthKey::new(Some(port), target), Failure::Refused);
                 proxy.traffic.attempt_failed(&port.service, &target.cluster);
             }
             ConnectReply::Refused => {
@@ -142,8 +174,12 @@ async fn send_buffered(
     let reply = async {
         match server {
             Upstream::Local(server) => preamble::connect_endpoint(server, buffered).await,
-            Upstream::Remote(server, _) => preamble::connect_gateway(client, key, server, buffered).await,
-            Upstream::Tunnelled(Ok(server), _) => preamble::connect_endpoint(server, buffered).await,
+            Upstream::Remote(server, _) => {
+                preamble::connect_gateway(client, key, server, buffered).await
+            }
+            Upstream::Tunnelled(Ok(server), _) => {
+                preamble::connect_endpoint(server, buffered).await
+            }
             Upstream::Tunnelled(Err(NotOpened::Refused), _) => ConnectReply::Refused,
             Upstream::Tunnelled(Err(NotOpened::Unreachable), _) => ConnectReply::Unreachable,
         }
@@ -161,7 +197,10 @@ async fn send_buffered(
 async fn relay_data(
     proxy: &ProxyState,
     mut client: TcpStream,
-    ConnectedUpstream { server, mut tracked }: ConnectedUpstream,
+    ConnectedUpstream {
+        server,
+        mut tracked,
+    }: ConnectedUpstream,
 ) {
     let mode = match &server {
         Upstream::Local(_) => Mode::Plain,
@@ -173,13 +212,27 @@ async fn relay_data(
     let (client, tracked) = (&mut client, &mut tracked);
     let outcome = match server {
         Upstream::Local(mut server) => {
-            relay::relay(client, &mut server, &bytes, limits, tracked, relay::reset_both).await
+            relay::relay(
+                client,
+                &mut server,
+                &bytes,
+                limits,
+                tracked,
+                relay::reset_both,
+            )
+            .await
         }
         Upstream::Remote(mut server, _) => {
-            relay::relay(client, &mut server, &bytes, limits, tracked, |client, _| relay::reset(client)).await
+            relay::relay(client, &mut server, &bytes, limits, tracked, |client, _| {
+                relay::reset(client)
+            })
+            .await
         }
         Upstream::Tunnelled(Ok(mut server), _) => {
-            relay::relay(client, &mut server, &bytes, limits, tracked, |client, _| relay::reset(client)).await
+            relay::relay(client, &mut server, &bytes, limits, tracked, |client, _| {
+                relay::reset(client)
+            })
+            .await
         }
         // Such an upstream has not accepted the connection.
         Upstream::Tunnelled(Err(_), _) => return,

@@ -35,7 +35,9 @@ pub(super) enum BindMode {
 }
 
 /// One of several addresses of the gateway.
-const SHARED_PORT: BindMode = BindMode::OwnAddress { only_address: false };
+const SHARED_PORT: BindMode = BindMode::OwnAddress {
+    only_address: false,
+};
 
 /// An egress listener.
 #[derive(Debug)]
@@ -52,12 +54,20 @@ enum SlotState {
     /// Accepting connections in a task that ends with this value.
     Listening(AbortOnDropHandle<()>),
     /// Failed; will be retried.
-    Failed { error: String, backoff: Backoff, retry_at: Instant },
+    Failed {
+        error: String,
+        backoff: Backoff,
+        retry_at: Instant,
+    },
 }
 
 impl ListenerSlot {
     pub(super) fn new(target: ServicePortId, mode: BindMode) -> Self {
-        Self { target, mode, state: SlotState::New }
+        Self {
+            target,
+            mode,
+            state: SlotState::New,
+        }
     }
 
     /// Stops the accept task and returns it. The address is free when the task has ended.
@@ -104,9 +114,10 @@ impl ListenerSlot {
         }
         let (shared, target) = (Arc::clone(proxy), self.target.clone());
         let serving = match transport {
-            Transport::Tcp => {
-                self.bind(address).await.map(|listener| tokio::spawn(accept(listener, shared, target)))
-            }
+            Transport::Tcp => self
+                .bind(address)
+                .await
+                .map(|listener| tokio::spawn(accept(listener, shared, target))),
             Transport::Udp => socket::bind_udp(address, self.mode != SHARED_PORT)
                 .map(|socket| tokio::spawn(datagrams::egress::serve(socket, shared, target))),
         };
@@ -126,14 +137,24 @@ impl ListenerSlot {
         }
     }
 
-    fn failed(&mut self, address: SocketAddr, error: String, mut backoff: Backoff, proxy: &ProxyState) {
+    fn failed(
+        &mut self,
+        address: SocketAddr,
+        error: String,
+        mut backoff: Backoff,
+        proxy: &ProxyState,
+    ) {
         proxy.metrics.bind_failures.inc();
         // Logged once. The status page and reports show the current error.
         if matches!(self.state, SlotState::New) {
             tracing::warn!(%address, service = %self.target.service, error, "cannot open egress listener, retrying");
         }
         let retry_at = Instant::now() + backoff.next_delay();
-        self.state = SlotState::Failed { error, backoff, retry_at };
+        self.state = SlotState::Failed {
+            error,
+            backoff,
+            retry_at,
+        };
     }
 
     pub(super) fn status(&self, (transport, listen): Address) -> ListenerStatus {
@@ -142,7 +163,12 @@ impl ListenerSlot {
             SlotState::New => ListenerState::Failed("not tried yet".to_owned()),
             SlotState::Failed { error, .. } => ListenerState::Failed(error.clone()),
         };
-        ListenerStatus { transport, listen, target: self.target.clone(), state }
+        ListenerStatus {
+            transport,
+            listen,
+            target: self.target.clone(),
+            state,
+        }
     }
 }
 

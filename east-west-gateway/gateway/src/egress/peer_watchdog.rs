@@ -24,14 +24,23 @@ const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// Watches the gateway of `target` while the connection is open. Returns `None` if the target is not a gateway.
 pub(crate) fn watch_peer(proxy: &Arc<ProxyState>, target: &Target) -> Option<PeerConnection> {
-    let Via::Mtls { trust_domain, .. } = &target.via else { return None };
+    let Via::Mtls { trust_domain, .. } = &target.via else {
+        return None;
+    };
     let applied = proxy.current()?;
     let gateways = applied.config.peers.get(&target.cluster)?;
     gateways.contains(&target.address).then(|| {
-        proxy.peer_activities.add_connection(peer_of(target), |peer_activity| {
-            let watched = watch(Arc::clone(proxy), target.clone(), trust_domain.clone(), peer_activity);
-            proxy.connections.spawn("gateway watchdog", watched);
-        })
+        proxy
+            .peer_activities
+            .add_connection(peer_of(target), |peer_activity| {
+                let watched = watch(
+                    Arc::clone(proxy),
+                    target.clone(),
+                    trust_domain.clone(),
+                    peer_activity,
+                );
+                proxy.connections.spawn("gateway watchdog", watched);
+            })
     })
 }
 

@@ -36,7 +36,11 @@ pub(super) fn bind_udp(
     dual_stack: bool,
 ) -> Result<DatagramSocket<UdpSocket>, BindError> {
     let bind = || {
-        let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
+        let socket = Socket::new(
+            Domain::for_address(address),
+            Type::DGRAM,
+            Some(Protocol::UDP),
+        )?;
         if address.is_ipv6() {
             socket.set_only_v6(!dual_stack)?;
         }
@@ -49,7 +53,11 @@ pub(super) fn bind_udp(
 
 /// Binds a socket. With `shared`, others of this process can have the same address.
 pub(crate) fn socket(address: SocketAddr, only_v6: bool, shared: bool) -> io::Result<Socket> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
+    let socket = Socket::new(
+        Domain::for_address(address),
+        Type::STREAM,
+        Some(Protocol::TCP),
+    )?;
     if address.is_ipv6() {
         socket.set_only_v6(only_v6)?;
     }
@@ -68,10 +76,14 @@ mod tests {
 
     #[tokio::test]
     async fn listener_supports_dual_stack_and_separate_sockets() {
-        let [all] = default_addresses()[..] else { panic!("one address") };
+        let [all] = default_addresses()[..] else {
+            panic!("one address")
+        };
         let listener = bind(SocketAddr::new(all, 0), true).unwrap();
         let port = listener.local_addr().unwrap().port();
-        tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.unwrap();
+        tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port))
+            .await
+            .unwrap();
         let taken = bind(SocketAddr::new(all, port), true).unwrap_err();
         assert!(taken.to_string().contains("another process"), "{taken}");
         drop(listener);

@@ -43,7 +43,10 @@ const MAX_PROBLEMS: usize = 48;
 impl EgressState {
     /// Number of working listeners.
     pub fn listening(&self) -> usize {
-        self.listeners.iter().filter(|listener| listener.state == ListenerState::Listening).count()
+        self.listeners
+            .iter()
+            .filter(|listener| listener.state == ListenerState::Listening)
+            .count()
     }
 
     /// The failed listeners for the report to the agent, one per line, at most [`MAX_PROBLEMS`] and a summary.
@@ -51,7 +54,11 @@ impl EgressState {
         let failed = |listener: &ListenerStatus| match &listener.state {
             ListenerState::Listening => None,
             ListenerState::Failed(error) => {
-                let udp = if listener.transport == Transport::Udp { "/UDP" } else { "" };
+                let udp = if listener.transport == Transport::Udp {
+                    "/UDP"
+                } else {
+                    ""
+                };
                 Some(format!("egress {}{udp}: {error}", listener.target))
             }
         };
@@ -59,7 +66,9 @@ impl EgressState {
         let mut problems: Vec<String> = failures.by_ref().take(MAX_PROBLEMS).collect();
         let more = failures.count();
         if more > 0 {
-            problems.push(format!("egress: {more} more listeners failed, see /status of the gateway"));
+            problems.push(format!(
+                "egress: {more} more listeners failed, see /status of the gateway"
+            ));
         }
         problems
     }

@@ -11,7 +11,10 @@ use crate::config::Limits;
 use crate::metrics::Metrics;
 
 fn port(service: &str, port: u16) -> ServicePortId {
-    ServicePortId { service: service.parse().unwrap(), port: NonZeroU16::new(port).unwrap() }
+    ServicePortId {
+        service: service.parse().unwrap(),
+        port: NonZeroU16::new(port).unwrap(),
+    }
 }
 
 fn applied(version: &str, imports: &[(&str, u16)]) -> Arc<AppliedConfig> {
@@ -27,16 +30,22 @@ fn applied(version: &str, imports: &[(&str, u16)]) -> Arc<AppliedConfig> {
         };
         (port(service, 80), outbound)
     });
-    let config =
-        GatewayConfig { egress: egress.collect(), ..agent_data_plane::testing::gateway_config("east") };
-    Arc::new(AppliedConfig { version: version.to_owned(), config })
+    let config = GatewayConfig {
+        egress: egress.collect(),
+        ..agent_data_plane::testing::gateway_config("east")
+    };
+    Arc::new(AppliedConfig {
+        version: version.to_owned(),
+        config,
+    })
 }
 
 /// Finds `count` consecutive free ports on loopback and returns the first one. Each call returns other ports.
 fn free_ports(count: u16) -> u16 {
     static USED: AtomicU16 = AtomicU16::new(0);
-    let free =
-        |from: &u16| (*from..from + count).all(|p| std::net::TcpListener::bind(("127.0.0.1", p)).is_ok());
+    let free = |from: &u16| {
+        (*from..from + count).all(|p| std::net::TcpListener::bind(("127.0.0.1", p)).is_ok())
+    };
     let own = 17_000 + u16::try_from(std::process::id() % 300).unwrap() * 10;
     let begin = own + USED.fetch_add(count, Ordering::Relaxed);
     (begin..).step_by(usize::from(count)).find(free).unwrap()
@@ -46,7 +55,15 @@ fn egress(max_listeners: usize) -> Egress {
     let metrics = Metrics::new(&mut Registry::default());
     let proxy = Arc::new(ProxyState::new(Limits::default(), metrics));
     let listen = vec!["127.0.0.1".parse().unwrap()];
-    Egress::new(proxy, EgressOptions { enabled: true, listen, max_listeners }, None)
+    Egress::new(
+        proxy,
+        EgressOptions {
+            enabled: true,
+            listen,
+            max_listeners,
+        },
+        None,
+    )
 }
 
 /// The listener states of all services, in order.
@@ -57,20 +74,33 @@ fn states(egress: &Egress) -> Vec<(String, Option<String>)> {
         ListenerState::Listening => None,
         ListenerState::Failed(error) => Some(error.clone()),
     };
-    state.listeners.iter().map(|l| (l.target.service.name.to_string(), failure(&l.state))).collect()
+    state
+        .listeners
+        .iter()
+        .map(|l| (l.target.service.name.to_string(), failure(&l.state)))
+        .collect()
 }
 
 #[tokio::test]
 async fn listener_above_limit_fails_until_another_closes() {
     let first = free_ports(3);
     let mut egress = egress(2);
-    let all = [("demo/a", first), ("demo/b", first + 1), ("demo/c", first + 2)];
-    egress.proxy.apply(applied("v1", &all), BundleSet::default());
+    let all = [
+        ("demo/a", first),
+        ("demo/b", first + 1),
+        ("demo/c", first + 2),
+    ];
+    egress
+        .proxy
+        .apply(applied("v1", &all), BundleSet::default());
     egress.reconcile(&applied("v1", &all)).await;
     let seen = states(&egress);
     assert_eq!((seen[0].1.as_deref(), seen[1].1.as_deref()), (None, None));
     let problem = seen[2].1.clone().unwrap();
-    assert!(problem.contains("allows only 2") && problem.contains("limit of open files"), "{problem}");
+    assert!(
+        problem.contains("allows only 2") && problem.contains("limit of open files"),
+        "{problem}"
+    );
     assert_eq!(egress.state.borrow().problems().len(), 1);
 
     // The retry succeeds because another listener was closed.
@@ -78,17 +108,28 @@ async fn listener_above_limit_fails_until_another_closes() {
     tokio::time::pause();
     tokio::time::advance(std::time::Duration::from_secs(60)).await;
     egress.reconcile(&fewer).await;
-    assert_eq!(states(&egress), [("b".to_owned(), None), ("c".to_owned(), None)]);
+    assert_eq!(
+        states(&egress),
+        [("b".to_owned(), None), ("c".to_owned(), None)]
+    );
 }
 
 #[tokio::test]
 async fn port_conflict_is_reported_and_port_can_be_reassigned() {
     let first = free_ports(1);
     let mut egress = egress(100);
-    egress.reconcile(&applied("v1", &[("demo/a", first), ("demo/b", first)])).await;
+    egress
+        .reconcile(&applied("v1", &[("demo/a", first), ("demo/b", first)]))
+        .await;
     let seen = states(&egress);
     assert_eq!(seen[0], ("a".to_owned(), None));
-    assert_eq!(seen[1], ("b".to_owned(), Some("the address is used by demo/a:80".to_owned())));
+    assert_eq!(
+        seen[1],
+        (
+            "b".to_owned(),
+            Some("the address is used by demo/a:80".to_owned())
+        )
+    );
     // The old listener must be closed first, or the address is still in use.
     egress.reconcile(&applied("v2", &[("demo/b", first)])).await;
     assert_eq!(states(&egress), [("b".to_owned(), None)]);
@@ -105,8 +146,14 @@ fn problem_report_is_limited() {
         target: port("demo/a", n),
         state: ListenerState::Failed("no".to_owned()),
     };
-    let state = EgressState { version: None, listeners: (1..=2_000).map(failed).collect() };
+    let state = EgressState {
+        version: None,
+        listeners: (1..=2_000).map(failed).collect(),
+    };
     let problems = state.problems();
     assert_eq!(problems.len(), 49);
-    assert_eq!(problems[48], "egress: 1952 more listeners failed, see /status of the gateway");
+    assert_eq!(
+        problems[48],
+        "egress: 1952 more listeners failed, see /status of the gateway"
+    );
 }

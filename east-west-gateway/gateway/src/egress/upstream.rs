@@ -68,7 +68,9 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
                 (DialError::Handshake(_) | DialError::HandshakeTimedOut(_), _)
                     if target.via.reaches_workload() =>
                 {
-                    proxy.health.record_failure(HealthKey::new(Some(port), target), Failure::Refused);
+                    proxy
+                        .health
+                        .record_failure(HealthKey::new(Some(port), target), Failure::Refused);
                 }
                 (_, Some(failure)) => record_failure(proxy, target, failure),
                 (_, None) => {}
@@ -82,19 +84,28 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
 }
 
 fn path_to(proxy: &ProxyState, target: &Target) -> Arc<PeerPath> {
-    if proxy.current().is_some_and(|applied| applied.config.trust.cluster == target.cluster) {
+    if proxy
+        .current()
+        .is_some_and(|applied| applied.config.trust.cluster == target.cluster)
+    {
         return Arc::new(PeerPath::local());
     }
     proxy.peers.path(&peer_of(target))
 }
 
 pub(crate) fn peer_of(target: &Target) -> RemoteGateway {
-    RemoteGateway { cluster: target.cluster.clone(), address: target.address }
+    RemoteGateway {
+        cluster: target.cluster.clone(),
+        address: target.address,
+    }
 }
 
 /// Records a failure of a target for all services.
 pub(super) fn record_failure(proxy: &ProxyState, target: &Target, failure: Failure) {
-    if proxy.health.record_failure(HealthKey::all_ports(target), failure) {
+    if proxy
+        .health
+        .record_failure(HealthKey::all_ports(target), failure)
+    {
         tracing::info!(address = %target.address, cluster = %target.cluster, ?failure, "target ejected after failure");
         proxy.links.probe_now(peer_of(target));
     }
@@ -108,20 +119,37 @@ pub(super) async fn dial_target(
     is_http: bool,
     key: Option<ClientKey>,
 ) -> Result<Upstream, DialError> {
-    let Via::Mtls { sni, trust_domain, expect } = &target.via else {
+    let Via::Mtls {
+        sni,
+        trust_domain,
+        expect,
+    } = &target.via
+    else {
         return dial::connect_tcp(target.address, FirstData::Unknown, proxy.limits.dial())
             .await
             .map(Upstream::Local);
     };
-    let mtls = MtlsTarget { address: target.address, sni, trust_domain, expect };
+    let mtls = MtlsTarget {
+        address: target.address,
+        sni,
+        trust_domain,
+        expect,
+    };
     // A session ends at the other gateway, so a sidecar behind it would not see the identity of this one.
     if !target.via.reaches_workload()
         && let Some(request) = ConnectRequest::of_sni(sni, Transport::Tcp, Some(client))
     {
-        return Ok(match proxy.peers.pool(&peer_of(target)).open(mtls, &request).await? {
-            Opened::Stream(stream, server) => Upstream::Tunnelled(stream, server),
-            Opened::Single(stream, server) => Upstream::Remote(stream, server),
-        });
+        return Ok(
+            match proxy
+                .peers
+                .pool(&peer_of(target))
+                .open(mtls, &request)
+                .await?
+            {
+                Opened::Stream(stream, server) => Upstream::Tunnelled(stream, server),
+                Opened::Single(stream, server) => Upstream::Remote(stream, server),
+            },
+        );
     }
     let path = path_to(proxy, target);
     // A busy sidecar needs longer than a gateway. Other targets are tried in the meantime.

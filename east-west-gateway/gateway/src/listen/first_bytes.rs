@@ -37,8 +37,14 @@ pub(super) async fn read(
     let limit = Duration::from_secs(proxy.limits.hello_seconds);
     let first = async {
         let has_proxy_header = proxy.expects_proxy_header && arrival == Arrival::Public;
-        let client = if has_proxy_header { proxy_header::read(&mut stream).await? } else { Some(client) };
-        let Some(client) = client else { return Ok(None) };
+        let client = if has_proxy_header {
+            proxy_header::read(&mut stream).await?
+        } else {
+            Some(client)
+        };
+        let Some(client) = client else {
+            return Ok(None);
+        };
         let mut bytes = Vec::with_capacity(hello::FIRST_READ);
         let is_proxied = read_proxied(&mut stream, &mut bytes).await?;
         let first = match Header::read(&mut stream, &mut bytes).await? {
@@ -47,14 +53,29 @@ pub(super) async fn read(
         };
         Ok(Some((client, is_proxied, first)))
     };
-    match timeout(limit, first).await.map_err(|_elapsed| RefusalReason::SlowHello)? {
+    match timeout(limit, first)
+        .await
+        .map_err(|_elapsed| RefusalReason::SlowHello)?
+    {
         Ok(None) => Ok(Opening::HealthCheck),
         Ok(Some((client, is_proxied, Either::Left((header, bytes))))) => {
-            Ok(Opening::Reverse(ReverseConnection { stream, client, header, bytes, is_proxied }))
+            Ok(Opening::Reverse(ReverseConnection {
+                stream,
+                client,
+                header,
+                bytes,
+                is_proxied,
+            }))
         }
         Ok(Some((client, is_proxied, Either::Right((hello, bytes))))) => {
             let is_proxied = is_proxied || offers_proxied(&hello);
-            Ok(Opening::Tls(InboundConnection { stream, client, bytes, hello, is_proxied }))
+            Ok(Opening::Tls(InboundConnection {
+                stream,
+                client,
+                bytes,
+                hello,
+                is_proxied,
+            }))
         }
         Err(reason @ (RefusalReason::MalformedHello | RefusalReason::LongHello)) => {
             lingering_close::send_alert(stream, &lingering_close::DECODE_ERROR).await;

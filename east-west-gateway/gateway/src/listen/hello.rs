@@ -11,7 +11,9 @@ pub(super) const FIRST_READ: usize = 2 * 1024;
 ///
 /// # Errors
 /// The reason why there is no ClientHello. Memory use is limited to [`MAX_WIRE`] and one read.
-pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> Result<(ClientHello, Vec<u8>), RefusalReason> {
+pub async fn read(
+    stream: &mut (impl AsyncRead + Unpin),
+) -> Result<(ClientHello, Vec<u8>), RefusalReason> {
     read_rest(stream, Vec::with_capacity(FIRST_READ)).await
 }
 
@@ -22,8 +24,9 @@ pub(crate) async fn read_rest(
 ) -> Result<(ClientHello, Vec<u8>), RefusalReason> {
     let (mut parser, mut parsed) = (HelloParser::default(), 0);
     loop {
-        if let Progress::Complete(hello) =
-            parser.feed(bytes.get(parsed..).unwrap_or_default()).map_err(reason)?
+        if let Progress::Complete(hello) = parser
+            .feed(bytes.get(parsed..).unwrap_or_default())
+            .map_err(reason)?
         {
             return Ok((hello, bytes));
         }

@@ -39,7 +39,8 @@ pub(crate) fn order(
     subset: &str,
     client: Option<ClientKey>,
 ) -> Result<Vec<SocketAddr>, RefusalReason> {
-    Ok(Candidates::new(route, subset)?.for_plaintext(Choice::new(rand::random(), client), MAX_ATTEMPTS))
+    Ok(Candidates::new(route, subset)?
+        .for_plaintext(Choice::new(rand::random(), client), MAX_ATTEMPTS))
 }
 
 /// Connects to an endpoint. It first receives the ClientHello.
@@ -50,13 +51,27 @@ pub(super) async fn relay(
     inbound: InboundConnection,
 ) -> Result<Box<Relayed>, RefusalReason> {
     let admitted = proxy.admission.admit(&target, None)?;
-    let tracked = proxy.tracker.register(ConnectionKind::Relayed { target }).map_err(refusal)?;
+    let tracked = proxy
+        .tracker
+        .register(ConnectionKind::Relayed { target })
+        .map_err(refusal)?;
     let (endpoint, mut server) = proxy.dial_endpoint(endpoints, FirstData::Ours).await?;
     tracked.endpoint_recorder().record(Some(endpoint.ip()));
-    server.write_all(&inbound.bytes).await.map_err(|_| RefusalReason::Unreachable)?;
-    proxy.metrics.bytes(Direction::Ingress).from_client.inc_by(inbound.bytes.len() as u64);
+    server
+        .write_all(&inbound.bytes)
+        .await
+        .map_err(|_| RefusalReason::Unreachable)?;
+    proxy
+        .metrics
+        .bytes(Direction::Ingress)
+        .from_client
+        .inc_by(inbound.bytes.len() as u64);
     let client = Side::new(inbound.stream, inbound.is_proxied, &inbound.bytes, &[]);
-    Ok(Relayed::to_endpoint([client, Side::direct(server)], tracked, admitted))
+    Ok(Relayed::to_endpoint(
+        [client, Side::direct(server)],
+        tracked,
+        admitted,
+    ))
 }
 
 /// Completes the same handshake as for an accepted client, and then refuses the connection.
@@ -92,10 +107,25 @@ pub(crate) async fn accept(
     inbound: InboundConnection,
 ) -> Result<(ClientTlsStream, VerifiedPeer), RefusalReason> {
     let limit = Duration::from_secs(proxy.limits.handshake_seconds);
-    let (mut client, caller) =
-        tls::accept(inbound, Arc::clone(&applied), access, proxy.credentials(), limit).await?;
-    if let Some(cluster) = applied.config.trust.cluster_domains.get(caller.id.trust_domain()) {
-        client.get_mut().0.get_mut().count_in(proxy.metrics.peer_traffic.counters(cluster));
+    let (mut client, caller) = tls::accept(
+        inbound,
+        Arc::clone(&applied),
+        access,
+        proxy.credentials(),
+        limit,
+    )
+    .await?;
+    if let Some(cluster) = applied
+        .config
+        .trust
+        .cluster_domains
+        .get(caller.id.trust_domain())
+    {
+        client
+            .get_mut()
+            .0
+            .get_mut()
+            .count_in(proxy.metrics.peer_traffic.counters(cluster));
     }
     Ok((client, caller))
 }
@@ -108,12 +138,22 @@ pub(super) async fn terminate(
     inbound: InboundConnection,
 ) -> Result<(), RefusalReason> {
     let from = inbound.client;
-    let is_http_pool = inbound.hello.alpn.iter().any(|offered| **offered == *HTTP_POOL_ALPN.as_bytes());
-    let (mut client, caller) =
-        accept(proxy, applied, RequestedAccess::Service(target.clone()), inbound).await?;
+    let is_http_pool = inbound
+        .hello
+        .alpn
+        .iter()
+        .any(|offered| **offered == *HTTP_POOL_ALPN.as_bytes());
+    let (mut client, caller) = accept(
+        proxy,
+        applied,
+        RequestedAccess::Service(target.clone()),
+        inbound,
+    )
+    .await?;
     let mut terminated = Terminated::register(proxy, target, caller)?;
     let limit = Duration::from_secs(proxy.limits.handshake_seconds);
-    let client_key = preamble::read_client_key(&mut client, Some(ClientKey::of(from.ip())), limit).await?;
+    let client_key =
+        preamble::read_client_key(&mut client, Some(ClientKey::of(from.ip())), limit).await?;
     let server = match terminated.connect(proxy, &subset, from, client_key).await {
         Err(reason) if reason.is_hidden() => return Err(reason),
         server => server,
@@ -122,11 +162,19 @@ pub(super) async fn terminate(
     let Terminated { call, tracked, .. } = &mut terminated;
     let outcome = if is_http_pool {
         let count_refusal = |reason: &RefusalReason| proxy.metrics.connection_refused(*reason);
-        let connect = || call.connect(proxy, &subset, from, client_key).inspect_err(count_refusal).boxed();
+        let connect = || {
+            call.connect(proxy, &subset, from, client_key)
+                .inspect_err(count_refusal)
+                .boxed()
+        };
         let mut server = HttpUpstream::new(server, &connect, &call.endpoint);
-        call.relay(proxy, tracked, &mut client, &mut server, |server| server.reset()).await
+        call.relay(proxy, tracked, &mut client, &mut server, |server| {
+            server.reset()
+        })
+        .await
     } else {
-        call.relay(proxy, tracked, &mut client, &mut server, relay::reset).await
+        call.relay(proxy, tracked, &mut client, &mut server, relay::reset)
+            .await
     };
     // Some clients take a FIN without `close_notify` for the end of the response.
     if matches!(outcome, RelayOutcome::Closed(CloseReason::Drained)) {
@@ -168,16 +216,36 @@ impl Terminated {
         target: ServicePortId,
         caller: VerifiedPeer,
     ) -> Result<Self, RefusalReason> {
-        let kind = ConnectionKind::Terminated { target: target.clone(), caller: caller.clone().into() };
-        let tracked = proxy.tracker.register(kind).map_err(|reason| match reason {
-            CloseReason::TrustWithdrawn if proxy.bundles.load().revokes(&caller) => RefusalReason::Revoked,
-            other => refusal(other),
-        })?;
+        let kind = ConnectionKind::Terminated {
+            target: target.clone(),
+            caller: caller.clone().into(),
+        };
+        let tracked = proxy
+            .tracker
+            .register(kind)
+            .map_err(|reason| match reason {
+                CloseReason::TrustWithdrawn if proxy.bundles.load().revokes(&caller) => {
+                    RefusalReason::Revoked
+                }
+                other => refusal(other),
+            })?;
         let current = proxy.current();
-        let cluster =
-            current.as_ref().and_then(|it| it.config.trust.cluster_domains.get(caller.id.trust_domain()));
+        let cluster = current.as_ref().and_then(|it| {
+            it.config
+                .trust
+                .cluster_domains
+                .get(caller.id.trust_domain())
+        });
         let _admitted = proxy.admission.admit(&target, cluster)?;
-        Ok(Self { call: Call { target, caller, endpoint: tracked.endpoint_recorder() }, tracked, _admitted })
+        Ok(Self {
+            call: Call {
+                target,
+                caller,
+                endpoint: tracked.endpoint_recorder(),
+            },
+            tracked,
+            _admitted,
+        })
     }
 
     /// Connects to an endpoint of the subset, and names the client to it if the service wants that.
@@ -198,7 +266,15 @@ impl Terminated {
         mut client: impl AsyncRead + AsyncWrite + Unpin,
         mut server: TcpStream,
     ) {
-        self.call.relay(proxy, &mut self.tracked, &mut client, &mut server, relay::reset).await;
+        self.call
+            .relay(
+                proxy,
+                &mut self.tracked,
+                &mut client,
+                &mut server,
+                relay::reset,
+            )
+            .await;
     }
 }
 
@@ -221,8 +297,10 @@ impl Call {
         let now = proxy.current().ok_or(RefusalReason::NotReady)?;
         let route = authorize(&now.config, &self.target, &self.caller.id)?.service;
         let order = order(route, subset, if route.sticky { key } else { None })?;
-        let (endpoint, mut server) =
-            proxy.dial_endpoint(&order, FirstData::Unknown).await.inspect_err(|reason| {
+        let (endpoint, mut server) = proxy
+            .dial_endpoint(&order, FirstData::Unknown)
+            .await
+            .inspect_err(|reason| {
                 proxy.count(|| self.series().failed(*reason));
             })?;
         self.endpoint.record(Some(endpoint.ip()));
@@ -231,13 +309,19 @@ impl Call {
                 let header = proxy_header::encode(client, server.peer_addr()?, &self.caller.id)?;
                 server.write_all(&header).await
             };
-            name_client.await.map_err(|_disconnected| RefusalReason::Unreachable)?;
+            name_client
+                .await
+                .map_err(|_disconnected| RefusalReason::Unreachable)?;
         }
         Ok(server)
     }
 
     fn series(&self) -> SeriesKey {
-        SeriesKey::new(Reporter::Destination, &self.target.service, Some(&self.caller))
+        SeriesKey::new(
+            Reporter::Destination,
+            &self.target.service,
+            Some(&self.caller),
+        )
     }
 
     async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
@@ -249,10 +333,13 @@ impl Call {
         reset: impl Fn(&S),
     ) -> RelayOutcome {
         let bytes = proxy.metrics.bytes(Direction::Ingress);
-        let _open = proxy.metrics.connection_opened(Direction::Ingress, Mode::Terminate);
+        let _open = proxy
+            .metrics
+            .connection_opened(Direction::Ingress, Mode::Terminate);
         tracked.counted = proxy.count(|| self.series());
         let reset = |_client: &_, server: &_| reset(server);
-        let outcome = relay::relay(client, server, &bytes, &proxy.relay_limits, tracked, reset).await;
+        let outcome =
+            relay::relay(client, server, &bytes, &proxy.relay_limits, tracked, reset).await;
         proxy.metrics.connection_closed(outcome.label());
         let Self { target, caller, .. } = self;
         tracing::debug!(caller = %caller.id, service = %target.service, port = target.port, outcome = outcome.label(), "connection closed");

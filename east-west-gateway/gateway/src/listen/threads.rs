@@ -40,7 +40,9 @@ impl Listeners {
         let bind = || {
             // Another gateway could share the address with these listeners, but not with this one.
             let address = socket(address, false, false)?.local_addr()?;
-            let address = address.as_socket().ok_or(std::io::ErrorKind::InvalidInput)?;
+            let address = address
+                .as_socket()
+                .ok_or(std::io::ErrorKind::InvalidInput)?;
             let count = thread::available_parallelism().map_or(1, std::num::NonZero::get);
             let listener = |_| {
                 let socket = socket(address, false, true)?;
@@ -48,7 +50,11 @@ impl Listeners {
                 Ok(socket.into())
             };
             let sockets = (0..count).map(listener).collect::<std::io::Result<_>>()?;
-            Ok(Self { address, protocol, sockets })
+            Ok(Self {
+                address,
+                protocol,
+                sockets,
+            })
         };
         bind().map_err(|error| BindError::new(address, error))
     }
@@ -74,12 +80,18 @@ impl Listeners {
             let (proxy, drain, finished) = (Arc::clone(&proxy), drain.clone(), finished.clone());
             let (open, (ended, wait)) = (open.clone(), oneshot::channel());
             let work = move || {
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+                let runtime = tokio::runtime::Builder::new_current_thread()
+                    .enable_all()
+                    .build()?;
                 runtime.block_on(async {
                     // As a task, because waking the future of `block_on` needs a system call.
-                    let _panic_is_logged =
-                        tokio::spawn(serve(TcpListener::from_std(socket)?, self.protocol, proxy, drain))
-                            .await;
+                    let _panic_is_logged = tokio::spawn(serve(
+                        TcpListener::from_std(socket)?,
+                        self.protocol,
+                        proxy,
+                        drain,
+                    ))
+                    .await;
                     drop(open);
                     finished.cancelled().await;
                     std::io::Result::Ok(())
@@ -88,7 +100,10 @@ impl Listeners {
                 let _ = ended.send(());
                 std::io::Result::Ok(())
             };
-            thread::Builder::new().name("connections".to_owned()).spawn(work).map_err(|_| ThreadEnded)?;
+            thread::Builder::new()
+                .name("connections".to_owned())
+                .spawn(work)
+                .map_err(|_| ThreadEnded)?;
             threads.push(wait);
         }
         drop(open);
@@ -105,7 +120,8 @@ mod tests {
 
     #[tokio::test]
     async fn address_belongs_to_one_process() {
-        let listeners = Listeners::bind("127.0.0.1:0".parse().unwrap(), InboundProtocol::Mesh).unwrap();
+        let listeners =
+            Listeners::bind("127.0.0.1:0".parse().unwrap(), InboundProtocol::Mesh).unwrap();
         assert!(
             Listeners::bind(listeners.address(), InboundProtocol::Mesh)
                 .unwrap_err()
@@ -114,6 +130,11 @@ mod tests {
         );
         let address = listeners.address();
         drop(listeners);
-        assert_eq!(Listeners::bind(address, InboundProtocol::Mesh).unwrap().address(), address);
+        assert_eq!(
+            Listeners::bind(address, InboundProtocol::Mesh)
+                .unwrap()
+                .address(),
+            address
+        );
     }
 }

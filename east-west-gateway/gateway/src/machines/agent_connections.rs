@@ -31,7 +31,10 @@ pub(super) struct AgentConnections {
 
 impl AgentConnections {
     pub(super) fn new() -> Self {
-        Self { new: ConnectionLimit::new(MAX_CONNECTIONS), authenticated: Semaphore::new(MAX_AUTHENTICATED) }
+        Self {
+            new: ConnectionLimit::new(MAX_CONNECTIONS),
+            authenticated: Semaphore::new(MAX_AUTHENTICATED),
+        }
     }
 
     /// `None` if there is no room. The future holds the slot of the connection, and completes when the connection must end.
@@ -56,7 +59,8 @@ pub(super) async fn forward(
     machine: impl AsyncRead + AsyncWrite,
     agent: impl AsyncRead + AsyncWrite,
 ) -> io::Result<()> {
-    let ((mut from_machine, mut to_machine), (mut from_agent, mut to_agent)) = (split(machine), split(agent));
+    let ((mut from_machine, mut to_machine), (mut from_agent, mut to_agent)) =
+        (split(machine), split(agent));
     let requests = async {
         // After an error, the agent also closes.
         let _ended = tokio::io::copy(&mut from_machine, &mut to_agent).await;
@@ -87,28 +91,39 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn flood_from_one_address_displaces_no_machine() {
         let connections = AgentConnections::new();
-        let admit = |host: u8| connections.admit(([192, 0, 2, host], 1).into()).map(Box::pin);
+        let admit = |host: u8| {
+            connections
+                .admit(([192, 0, 2, host], 1).into())
+                .map(Box::pin)
+        };
         let mut authenticated = admit(1).unwrap();
-        assert!(timeout(AUTHENTICATED_AGE * 2, &mut authenticated).await.is_err());
+        assert!(
+            timeout(AUTHENTICATED_AGE * 2, &mut authenticated)
+                .await
+                .is_err()
+        );
 
         let mut flood: Vec<_> = std::iter::from_fn(|| admit(1)).collect();
         assert_eq!(flood.len(), MAX_CONNECTIONS);
         let mut other = admit(2).unwrap();
         assert!(admit(1).is_none());
-        let ended = [&mut flood[0], &mut other, &mut authenticated].map(|end| end.now_or_never().is_some());
+        let ended =
+            [&mut flood[0], &mut other, &mut authenticated].map(|end| end.now_or_never().is_some());
         assert_eq!(ended, [true, false, false]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn connection_ends_with_the_agent_although_the_client_stays() {
-        for (response, is_complete) in [("short", true), ("longer than the client's buffer", false)] {
+        for (response, is_complete) in [("short", true), ("longer than the client's buffer", false)]
+        {
             let ((mut client, machine), (agent, mut server)) = (duplex(8), duplex(64));
             client.write_all(b"?").await.unwrap();
             let respond = async move {
                 assert_eq!(server.read_u8().await.unwrap(), b'?');
                 server.write_all(response.as_bytes()).await.unwrap();
             };
-            let (result, ()) = tokio::join!(timeout(AUTHENTICATED_AGE, forward(machine, agent)), respond);
+            let (result, ()) =
+                tokio::join!(timeout(AUTHENTICATED_AGE, forward(machine, agent)), respond);
             assert_eq!(result.unwrap().is_ok(), is_complete);
             let mut received = String::new();
             client.read_to_string(&mut received).await.unwrap();

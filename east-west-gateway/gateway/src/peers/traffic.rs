@@ -41,7 +41,10 @@ struct Rate {
 
 impl Rate {
     fn update(&mut self, total: u64) {
-        *self = Self { total, per_second: total.saturating_sub(self.total) / RATE_SECONDS };
+        *self = Self {
+            total,
+            per_second: total.saturating_sub(self.total) / RATE_SECONDS,
+        };
     }
 }
 
@@ -63,7 +66,12 @@ impl PeerTraffic {
                 _ = periods.tick() => {}
                 () = drain.wait() => return,
             }
-            for ClusterTraffic { counters, sent, received } in self.lock().values_mut() {
+            for ClusterTraffic {
+                counters,
+                sent,
+                received,
+            } in self.lock().values_mut()
+            {
                 sent.update(counters.sent_bytes.get());
                 received.update(counters.received_bytes.get());
             }
@@ -72,18 +80,24 @@ impl PeerTraffic {
 
     /// The entries of the status page.
     pub fn status(&self) -> Vec<Value> {
-        let entry =
-            |(cluster, ClusterTraffic { counters, sent, received }): (&ClusterId, &ClusterTraffic)| {
-                json!({
-                    "cluster": cluster,
-                    "sent_bytes": counters.sent_bytes.get(),
-                    "received_bytes": counters.received_bytes.get(),
-                    "sent_bytes_per_second": sent.per_second,
-                    "received_bytes_per_second": received.per_second,
-                    "sent_segments": counters.sent_segments.get(),
-                    "retransmitted_segments": counters.retransmitted_segments.get(),
-                })
-            };
+        let entry = |(
+            cluster,
+            ClusterTraffic {
+                counters,
+                sent,
+                received,
+            },
+        ): (&ClusterId, &ClusterTraffic)| {
+            json!({
+                "cluster": cluster,
+                "sent_bytes": counters.sent_bytes.get(),
+                "received_bytes": counters.received_bytes.get(),
+                "sent_bytes_per_second": sent.per_second,
+                "received_bytes_per_second": received.per_second,
+                "sent_segments": counters.sent_segments.get(),
+                "retransmitted_segments": counters.retransmitted_segments.get(),
+            })
+        };
         self.lock().iter().map(entry).collect()
     }
 
@@ -97,16 +111,28 @@ impl Collector for PeerTraffic {
         let mut encode = |name, help, kind, field: Field| {
             let mut family = encoder.encode_descriptor(name, help, None, kind)?;
             self.lock().iter().try_for_each(|(cluster, traffic)| {
-                field(&traffic.counters).encode(family.encode_family(&[("peer", cluster.as_str())])?)
+                field(&traffic.counters)
+                    .encode(family.encode_family(&[("peer", cluster.as_str())])?)
             })
         };
         let help = "Bytes sent to another cluster, with TLS overhead";
-        encode("peer_sent_bytes", help, MetricType::Counter, |it| &it.sent_bytes)?;
+        encode("peer_sent_bytes", help, MetricType::Counter, |it| {
+            &it.sent_bytes
+        })?;
         let help = "Bytes received from another cluster, with TLS overhead";
-        encode("peer_received_bytes", help, MetricType::Counter, |it| &it.received_bytes)?;
+        encode("peer_received_bytes", help, MetricType::Counter, |it| {
+            &it.received_bytes
+        })?;
         let help = "TCP segments with data sent to another cluster";
-        encode("peer_sent_segments", help, MetricType::Counter, |it| &it.sent_segments)?;
+        encode("peer_sent_segments", help, MetricType::Counter, |it| {
+            &it.sent_segments
+        })?;
         let help = "TCP segments retransmitted to another cluster";
-        encode("peer_retransmitted_segments", help, MetricType::Counter, |it| &it.retransmitted_segments)
+        encode(
+            "peer_retransmitted_segments",
+            help,
+            MetricType::Counter,
+            |it| &it.retransmitted_segments,
+        )
     }
 }

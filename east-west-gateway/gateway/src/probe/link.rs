@@ -54,7 +54,9 @@ impl Link {
 
     /// Percentage of the last 32 probes that failed.
     pub fn loss_percent(&self) -> u32 {
-        (self.failed.count_ones() * 100).checked_div(self.probes).unwrap_or(0)
+        (self.failed.count_ones() * 100)
+            .checked_div(self.probes)
+            .unwrap_or(0)
     }
 
     /// Whether the gateway is reported as unreachable.
@@ -77,11 +79,17 @@ impl Link {
         }
         self.probes = (self.probes + 1).min(WINDOW);
         let [probes, failed] = self.total;
-        self.total = [probes.saturating_add(1), failed.saturating_add(answer.is_err().into())];
+        self.total = [
+            probes.saturating_add(1),
+            failed.saturating_add(answer.is_err().into()),
+        ];
         self.failed = self.failed << 1 | u32::from(answer.is_err());
         match answer {
             Err(problem) => self.problem = Some(problem),
-            Ok(ProbeResult { connected, round_trip }) => {
+            Ok(ProbeResult {
+                connected,
+                round_trip,
+            }) => {
                 self.problem = None;
                 self.connected = Some(connected);
                 if self.recent.len() >= WINDOW as usize {
@@ -92,7 +100,10 @@ impl Link {
                     None => [round_trip, round_trip / 2],
                     Some([smoothed, variation]) => {
                         let difference = smoothed.abs_diff(round_trip);
-                        [(smoothed * 7 + round_trip) / 8, (variation * 3 + difference) / 4]
+                        [
+                            (smoothed * 7 + round_trip) / 8,
+                            (variation * 3 + difference) / 4,
+                        ]
                     }
                 });
             }
@@ -109,7 +120,10 @@ mod tests {
     }
 
     fn answer(round_trip: u64) -> Result<ProbeResult, String> {
-        Ok(ProbeResult { connected: ms(3 * round_trip), round_trip: ms(round_trip) })
+        Ok(ProbeResult {
+            connected: ms(3 * round_trip),
+            round_trip: ms(round_trip),
+        })
     }
 
     #[test]
@@ -118,8 +132,9 @@ mod tests {
         assert_eq!((link.is_reachable(), link.loss_percent()), (None, 0));
         for (round_trip, smoothed, variation) in [(80, 80, 40), (80, 80, 30), (160, 90, 42)] {
             link.record(answer(round_trip), now);
-            let found =
-                link.round_trip.map(|found| found.map(|found| u64::try_from(found.as_millis()).unwrap()));
+            let found = link
+                .round_trip
+                .map(|found| found.map(|found| u64::try_from(found.as_millis()).unwrap()));
             assert_eq!(found, Some([smoothed, variation]));
         }
         assert_eq!(link.connected, Some(ms(480)));
@@ -159,10 +174,17 @@ mod tests {
         let later = start + ms(10);
         for now in [later, later + ms(10)] {
             link.record(Err("refused".to_owned()), now);
-            assert_eq!((link.is_reachable(), link.since), (Some(false), Some(later)));
+            assert_eq!(
+                (link.is_reachable(), link.since),
+                (Some(false), Some(later))
+            );
         }
         assert_eq!(link.loss_percent(), 66);
-        assert_eq!(link.round_trip.map(|[smoothed, _]| smoothed), Some(ms(5)), "measurements are kept");
+        assert_eq!(
+            link.round_trip.map(|[smoothed, _]| smoothed),
+            Some(ms(5)),
+            "measurements are kept"
+        );
         for _ in 0..WINDOW {
             link.record(answer(5), later + ms(90));
         }

@@ -47,11 +47,15 @@ pub enum PingError {
 pub fn failure(error: &PingError) -> Option<Failure> {
     match error {
         // A TLS alert proves that the gateway runs. A disconnect during the handshake does not.
-        PingError::Dial(DialError::Handshake(cause)) if cause.kind() != io::ErrorKind::InvalidData => {
+        PingError::Dial(DialError::Handshake(cause))
+            if cause.kind() != io::ErrorKind::InvalidData =>
+        {
             Some(Failure::Refused)
         }
         PingError::Dial(
-            error @ (DialError::TimedOut(_) | DialError::HandshakeTimedOut(_) | DialError::Connect(_)),
+            error @ (DialError::TimedOut(_)
+            | DialError::HandshakeTimedOut(_)
+            | DialError::Connect(_)),
         ) => error.failure(),
         PingError::Dial(_) | PingError::Broken(_) => None,
         PingError::TimedOut(_) => Some(Failure::NoResponse),
@@ -66,16 +70,29 @@ pub async fn connect(
     domain: &TrustDomain,
 ) -> Result<PeerStream, PingError> {
     let expect = ExpectedPeer::OneOf(BTreeSet::from([gateway_id(domain)]));
-    let tag = proxy.current().and_then(|applied| applied.config.paths.tag_at(&peer.cluster, peer.address));
+    let tag = proxy
+        .current()
+        .and_then(|applied| applied.config.paths.tag_at(&peer.cluster, peer.address));
     let sni = &ClusterTag::prepend(tag, PROBE_NAME);
-    let target = MtlsTarget { address: peer.address, sni, trust_domain: domain, expect: &expect };
+    let target = MtlsTarget {
+        address: peer.address,
+        sni,
+        trust_domain: domain,
+        expect: &expect,
+    };
     let limit = path.timing().step_timeout(proxy.limits.dial());
     if tag.is_some() {
         // A forwarding gateway serves many clusters, whose repeated handshakes would keep it overloaded.
         let stream = path.connect(peer.address, limit);
-        return Ok(dial::handshake(stream, target, proxy.credentials(), limit, &["istio"]).await?.0);
+        return Ok(
+            dial::handshake(stream, target, proxy.credentials(), limit, &["istio"])
+                .await?
+                .0,
+        );
     }
-    Ok(dial::connect_mtls(path, target, proxy.credentials(), limit).await?.0)
+    Ok(dial::connect_mtls(path, target, proxy.credentials(), limit)
+        .await?
+        .0)
 }
 
 /// Connects to that gateway, and measures the round trip.
@@ -90,13 +107,20 @@ pub(super) async fn probe(
     let (connected, mut round_trip) = (started.elapsed(), Duration::MAX);
     for _ in 0..MESSAGES {
         let limit = path.timing().silence_limit();
-        let exchanged =
-            timeout(limit, exchange(&mut stream)).await.map_err(|_| PingError::TimedOut(limit))?;
+        let exchanged = timeout(limit, exchange(&mut stream))
+            .await
+            .map_err(|_| PingError::TimedOut(limit))?;
         let sample = exchanged.map_err(PingError::Broken)?;
         path.record_round_trip(sample);
         round_trip = round_trip.min(sample);
     }
-    Ok((ProbeResult { connected, round_trip }, stream))
+    Ok((
+        ProbeResult {
+            connected,
+            round_trip,
+        },
+        stream,
+    ))
 }
 
 /// Sends two messages per second until the gateway closes the connection, so that a working path is never silent.
@@ -118,7 +142,10 @@ async fn exchange(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Res
     stream.flush().await?;
     stream.read_exact(&mut received).await?;
     if received != sent {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "the response differs from the message"));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the response differs from the message",
+        ));
     }
     Ok(started.elapsed())
 }
@@ -149,7 +176,11 @@ mod tests {
     #[tokio::test]
     async fn gateway_returns_whole_messages_as_the_previous_release() {
         let mut response = Vec::new();
-        respond(tokio::io::join(&b"message1message2message3partial"[..], &mut response)).await;
+        respond(tokio::io::join(
+            &b"message1message2message3partial"[..],
+            &mut response,
+        ))
+        .await;
         fixtures::assert_unchanged("probe-echo.bin", response);
     }
 }

@@ -26,7 +26,11 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const CERTIFICATE_CHECK: Duration = Duration::from_millis(100);
 
 /// Probes one gateway periodically. The connection of a probe stays until that of the next one works, so lost SYNs cause no silence.
-pub(super) async fn probe_periodically(proxy: &ProxyState, peer: &RemoteGateway, domain: &TrustDomain) {
+pub(super) async fn probe_periodically(
+    proxy: &ProxyState,
+    peer: &RemoteGateway,
+    domain: &TrustDomain,
+) {
     let interval = Duration::from_secs(proxy.limits.probe_seconds);
     let mut retry = Backoff::new(MIN_RETRY_DELAY, interval);
     let mut probe_requests = proxy.links.probe_requests.subscribe();
@@ -56,13 +60,18 @@ pub(super) async fn probe_periodically(proxy: &ProxyState, peer: &RemoteGateway,
                 interval.mul_f64(rand::random_range(0.8..1.2))
             }
             Err(error) => {
-                let needs_confirmation = failures == Some(0) && matches!(error, PingError::TimedOut(_));
+                let needs_confirmation =
+                    failures == Some(0) && matches!(error, PingError::TimedOut(_));
                 failures = failures.map(|count| count.saturating_add(1));
                 if let Some(how) = ping::failure(&error) {
                     proxy.health.record_failure(HealthKey::all_ports(peer), how);
                 }
                 record_link(proxy, peer, Err(error));
-                if needs_confirmation { Duration::ZERO } else { retry.next_delay() }
+                if needs_confirmation {
+                    Duration::ZERO
+                } else {
+                    retry.next_delay()
+                }
             }
         };
         let requested = async {
@@ -89,7 +98,9 @@ async fn probe(
     failures: Option<u32>,
 ) -> Result<(ProbeResult, PeerStream), PingError> {
     let silent = async {
-        let Some(failures) = failures else { return pending().await };
+        let Some(failures) = failures else {
+            return pending().await;
+        };
         let delay = path.timing().attempt_delay();
         let limit = delay.saturating_mul(2_u32.saturating_pow(failures));
         sleep(limit).await;
@@ -107,8 +118,12 @@ async fn probe(
 fn record_link(proxy: &ProxyState, peer: &RemoteGateway, answer: Result<ProbeResult, PingError>) {
     let answer = answer.map_err(|error| chain(&error).to_string());
     let (RemoteGateway { cluster, address }, applied) = (peer, proxy.current());
-    let relay_at = |address: &SocketAddr| applied.as_ref()?.config.paths.relay_at(cluster, *address);
-    let mut addresses = applied.iter().filter_map(|applied| applied.config.peers.get(cluster)).flatten();
+    let relay_at =
+        |address: &SocketAddr| applied.as_ref()?.config.paths.relay_at(cluster, *address);
+    let mut addresses = applied
+        .iter()
+        .filter_map(|applied| applied.config.peers.get(cluster))
+        .flatten();
     // The metrics describe the link between the two clusters, if they have one.
     if relay_at(address).is_none() || addresses.all(|address| relay_at(address).is_some()) {
         proxy.metrics.record_probe(cluster, answer.as_ref().ok());
@@ -119,7 +134,9 @@ fn record_link(proxy: &ProxyState, peer: &RemoteGateway, answer: Result<ProbeRes
         link.relay = relay_at(address).cloned();
         link.record(answer, Instant::now());
         match (answered, &link.problem) {
-            (Some(false), None) => tracing::info!(%cluster, %address, "remote gateway reachable again"),
+            (Some(false), None) => {
+                tracing::info!(%cluster, %address, "remote gateway reachable again")
+            }
             (None | Some(true), Some(problem)) => {
                 tracing::warn!(%cluster, %address, problem, "remote gateway unreachable");
             }

@@ -36,16 +36,25 @@ impl Activity {
     /// Starts the idle timeout.
     pub fn new(connection: &mut TrackedConnection) -> Self {
         let (traffic, counted) = (connection.traffic().cloned(), connection.counted.take());
-        let statistics =
-            (traffic.is_some() || counted.is_some()).then(|| Box::new(Statistics { traffic, counted }));
+        let statistics = (traffic.is_some() || counted.is_some())
+            .then(|| Box::new(Statistics { traffic, counted }));
         let peer_activity = connection.peer_activity().cloned();
-        Self { start: Instant::now(), last: AtomicU64::new(0), peer_activity, statistics }
+        Self {
+            start: Instant::now(),
+            last: AtomicU64::new(0),
+            peer_activity,
+            statistics,
+        }
     }
 
     fn touch(&self, direction: Direction, bytes: usize) {
         if let Some(Statistics { traffic, counted }) = self.statistics.as_deref() {
-            traffic.iter().for_each(|traffic| traffic.moved(direction, bytes));
-            counted.iter().for_each(|counted| counted.moved(direction, bytes));
+            traffic
+                .iter()
+                .for_each(|traffic| traffic.moved(direction, bytes));
+            counted
+                .iter()
+                .for_each(|counted| counted.moved(direction, bytes));
         }
         let millis = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.last.store(millis, Ordering::Relaxed);

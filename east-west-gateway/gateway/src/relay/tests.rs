@@ -5,10 +5,16 @@ use tokio::net::TcpListener;
 use super::*;
 use crate::tracker::{ConnectionKind, ConnectionTracker};
 
-const LIMITS: RelayLimits = RelayLimits { idle: Duration::from_secs(60), lifetime: None };
+const LIMITS: RelayLimits = RelayLimits {
+    idle: Duration::from_secs(60),
+    lifetime: None,
+};
 
 fn bytes() -> Bytes {
-    Bytes { from_client: Counter::default(), to_client: Counter::default() }
+    Bytes {
+        from_client: Counter::default(),
+        to_client: Counter::default(),
+    }
 }
 
 fn tracked(tracker: &ConnectionTracker) -> TrackedConnection {
@@ -16,12 +22,16 @@ fn tracked(tracker: &ConnectionTracker) -> TrackedConnection {
         service: "demo/echo".parse().unwrap(),
         port: std::num::NonZeroU16::MIN,
     };
-    tracker.register(ConnectionKind::Relayed { target }).unwrap()
+    tracker
+        .register(ConnectionKind::Relayed { target })
+        .unwrap()
 }
 
 async fn pair() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let client = TcpStream::connect(listener.local_addr().unwrap())
+        .await
+        .unwrap();
     (client, listener.accept().await.unwrap().0)
 }
 
@@ -31,8 +41,15 @@ async fn relay_forwards_both_directions_and_half_close() {
     let bytes = bytes();
     let counted = bytes.clone();
     let relayed = tokio::spawn(async move {
-        relay(&mut near, &mut far, &counted, &LIMITS, &mut tracked(&ConnectionTracker::default()), reset_both)
-            .await
+        relay(
+            &mut near,
+            &mut far,
+            &counted,
+            &LIMITS,
+            &mut tracked(&ConnectionTracker::default()),
+            reset_both,
+        )
+        .await
     });
     // Larger than any socket buffer, so that the relay must buffer data.
     let sent: Vec<u8> = (0..8 * 1024 * 1024_u32).map(|n| (n % 251) as u8).collect();
@@ -59,8 +76,15 @@ async fn relay_forwards_both_directions_and_half_close() {
 async fn relay_forwards_reset() {
     let ((client, mut near), (mut server, mut far)) = (pair().await, pair().await);
     let relayed = tokio::spawn(async move {
-        relay(&mut near, &mut far, &bytes(), &LIMITS, &mut tracked(&ConnectionTracker::default()), reset_both)
-            .await
+        relay(
+            &mut near,
+            &mut far,
+            &bytes(),
+            &LIMITS,
+            &mut tracked(&ConnectionTracker::default()),
+            reset_both,
+        )
+        .await
     });
     reset(&client);
     drop(client);
@@ -69,12 +93,26 @@ async fn relay_forwards_reset() {
     assert!(matches!(relayed.await.unwrap(), RelayOutcome::Failed(_)));
 }
 
-async fn duplex(limits: RelayLimits) -> (DuplexStream, DuplexStream, tokio::task::JoinHandle<RelayOutcome>) {
+async fn duplex(
+    limits: RelayLimits,
+) -> (
+    DuplexStream,
+    DuplexStream,
+    tokio::task::JoinHandle<RelayOutcome>,
+) {
     let (client, mut near) = tokio::io::duplex(64);
     let (server, mut far) = tokio::io::duplex(64);
     let relayed = tokio::spawn(async move {
         let tracker = ConnectionTracker::default();
-        relay(&mut near, &mut far, &bytes(), &limits, &mut tracked(&tracker), |_, _| ()).await
+        relay(
+            &mut near,
+            &mut far,
+            &bytes(),
+            &limits,
+            &mut tracked(&tracker),
+            |_, _| (),
+        )
+        .await
     });
     (client, server, relayed)
 }
@@ -94,7 +132,10 @@ async fn idle_timeout_closes_only_idle_connection() {
 
 #[tokio::test(start_paused = true)]
 async fn maximum_lifetime_closes_active_connection() {
-    let limits = RelayLimits { lifetime: Some(Duration::from_secs(100)), ..LIMITS };
+    let limits = RelayLimits {
+        lifetime: Some(Duration::from_secs(100)),
+        ..LIMITS
+    };
     let (mut client, mut server, relayed) = duplex(limits).await;
     for _ in 0..2 {
         tokio::time::advance(Duration::from_secs(45)).await;
@@ -111,7 +152,18 @@ async fn relay_ends_when_tracker_closes_connection() {
     let (_server, mut far) = tokio::io::duplex(64);
     let mut tracked = tracked(&tracker);
     tracker.close_all(CloseReason::Draining);
-    let outcome = relay(&mut near, &mut far, &bytes(), &LIMITS, &mut tracked, |_, _| ()).await;
-    assert!(matches!(outcome, RelayOutcome::Closed(CloseReason::Draining)));
+    let outcome = relay(
+        &mut near,
+        &mut far,
+        &bytes(),
+        &LIMITS,
+        &mut tracked,
+        |_, _| (),
+    )
+    .await;
+    assert!(matches!(
+        outcome,
+        RelayOutcome::Closed(CloseReason::Draining)
+    ));
     assert_eq!(outcome.label(), "draining");
 }

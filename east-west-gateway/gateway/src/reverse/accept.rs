@@ -39,18 +39,36 @@ pub(crate) async fn accept(
     connection: ReverseConnection,
     permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
-    let ReverseConnection { header: Header { replica, ticket }, is_proxied, .. } = connection;
+    let ReverseConnection {
+        header: Header { replica, ticket },
+        is_proxied,
+        ..
+    } = connection;
     if let Some(client) = ticket.and_then(|ticket| proxy.reverse_from.redeem(ticket)) {
-        let stream = connection.stream.into_std().map_err(|_| RefusalReason::ClientClosed)?;
-        let callback = Callback { stream, response: connection.bytes, is_proxied };
-        return client.send(callback).map(|()| None).map_err(|_| RefusalReason::ClientClosed);
+        let stream = connection
+            .stream
+            .into_std()
+            .map_err(|_| RefusalReason::ClientClosed)?;
+        let callback = Callback {
+            stream,
+            response: connection.bytes,
+            is_proxied,
+        };
+        return client
+            .send(callback)
+            .map(|()| None)
+            .map_err(|_| RefusalReason::ClientClosed);
     }
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
     if applied.config.paths.reverse_from.is_empty() {
         return Err(RefusalReason::WrongCluster);
     }
     // On Kubernetes, the address of a connection is that of the pod. Where it differs, the gateway hands over to itself.
-    let own_ip = connection.stream.local_addr().map(|address| address.ip().to_canonical()).ok();
+    let own_ip = connection
+        .stream
+        .local_addr()
+        .map(|address| address.ip().to_canonical())
+        .ok();
     let own_address = own_ip.zip(proxy.internal_port).map(SocketAddr::from);
     let address = match (arrival, ticket) {
         (Arrival::Internal, _) => None,
@@ -58,13 +76,28 @@ pub(crate) async fn accept(
         // The client of a removed replica learns of the new ones only from a response.
         (_, None) => {
             let rank = |(id, address): &(ReplicaId, SocketAddr)| {
-                (*id != replica, Some(*address) != own_address, rand::random::<u32>())
+                (
+                    *id != replica,
+                    Some(*address) != own_address,
+                    rand::random::<u32>(),
+                )
             };
-            Some(proxy.replicas.ready().into_iter().min_by_key(rank).ok_or(RefusalReason::NotReady)?.1)
+            Some(
+                proxy
+                    .replicas
+                    .ready()
+                    .into_iter()
+                    .min_by_key(rank)
+                    .ok_or(RefusalReason::NotReady)?
+                    .1,
+            )
         }
     };
     let replica = address.map_or(replica, ReplicaId::of);
-    match (address.filter(|address| Some(*address) != own_address), ticket) {
+    match (
+        address.filter(|address| Some(*address) != own_address),
+        ticket,
+    ) {
         (Some(address), _) => {
             drop(applied);
             hand_over(proxy, connection, address, permit).await
@@ -72,14 +105,27 @@ pub(crate) async fn accept(
         // Its client has given up, or another gateway was faster.
         (None, Some(_)) => Err(RefusalReason::ClientClosed),
         (None, None) => {
-            let ReverseConnection { mut stream, client, bytes, .. } = connection;
+            let ReverseConnection {
+                mut stream,
+                client,
+                bytes,
+                ..
+            } = connection;
             let hello = timeout(
                 Duration::from_secs(proxy.limits.hello_seconds),
                 hello::read_rest(&mut stream, bytes),
             );
             let (hello, bytes) = hello.await.map_err(|_| RefusalReason::SlowHello)??;
-            let inbound = InboundConnection { stream, client, bytes, hello, is_proxied };
-            Box::pin(server::serve(proxy, applied, inbound, replica, permit)).await.map(|()| None)
+            let inbound = InboundConnection {
+                stream,
+                client,
+                bytes,
+                hello,
+                is_proxied,
+            };
+            Box::pin(server::serve(proxy, applied, inbound, replica, permit))
+                .await
+                .map(|()| None)
         }
     }
 }
@@ -91,12 +137,35 @@ async fn hand_over(
     address: SocketAddr,
     permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
-    let ReverseConnection { stream, client, header, bytes, is_proxied } = connection;
-    *permit = proxy.forward_permits.try_acquire(client.ip()).ok_or(RefusalReason::TooManyConnections)?;
+    let ReverseConnection {
+        stream,
+        client,
+        header,
+        bytes,
+        is_proxied,
+    } = connection;
+    *permit = proxy
+        .forward_permits
+        .try_acquire(client.ip())
+        .ok_or(RefusalReason::TooManyConnections)?;
     let (_, mut replica) = proxy.dial_endpoint(&[address], FirstData::Ours).await?;
-    let first = [Header { replica: ReplicaId::of(address), ..header }.encode(), bytes].concat();
-    replica.write_all(&with_proxied(is_proxied, &first)).await.map_err(|_| RefusalReason::Unreachable)?;
-    let tracked = proxy.tracker.register(ConnectionKind::Forwarded(None)).map_err(refusal)?;
+    let first = [
+        Header {
+            replica: ReplicaId::of(address),
+            ..header
+        }
+        .encode(),
+        bytes,
+    ]
+    .concat();
+    replica
+        .write_all(&with_proxied(is_proxied, &first))
+        .await
+        .map_err(|_| RefusalReason::Unreachable)?;
+    let tracked = proxy
+        .tracker
+        .register(ConnectionKind::Forwarded(None))
+        .map_err(refusal)?;
     // The replica is the end of a tunnel, so this gateway copies the mark like other data.
     let mut relayed = Relayed::forwarded([stream, replica].map(Side::direct), tracked, None, None);
     if header.ticket.is_some() {

@@ -33,14 +33,19 @@ pub(super) fn spawn(
     retired: CancellationToken,
 ) {
     let Some(mut permit) = proxy.ingress_permits.try_acquire(&peer.cluster) else {
-        return proxy.metrics.connection_refused(RefusalReason::TooManyConnections);
+        return proxy
+            .metrics
+            .connection_refused(RefusalReason::TooManyConnections);
     };
     let shared = Arc::clone(proxy);
     let connecting = async move {
         let result = call_back(&shared, &peer, client, hello, &retired, &mut permit).await;
         listen::finish_connecting(&shared, peer.address, result, permit)
     };
-    proxy.connections.spawn("callback", listen::run_relayed(Arc::clone(proxy), Box::pin(connecting)));
+    proxy.connections.spawn(
+        "callback",
+        listen::run_relayed(Arc::clone(proxy), Box::pin(connecting)),
+    );
 }
 
 async fn call_back(
@@ -60,14 +65,25 @@ async fn call_back(
     };
     let connected = Box::pin(connect_any(proxy, &peer.cluster, Some(peer.address), dial)).await;
     let (peer, mut stream) = connected.map_err(|_| RefusalReason::Unreachable)?;
-    let (header, is_proxied) =
-        (Header { replica, ticket: Some(ticket) }, proxy.peers.path(&peer).is_proxied());
+    let (header, is_proxied) = (
+        Header {
+            replica,
+            ticket: Some(ticket),
+        },
+        proxy.peers.path(&peer).is_proxied(),
+    );
     stream
         .write_all(&with_proxied(is_proxied, &header.encode()))
         .await
         .map_err(|_| RefusalReason::Unreachable)?;
     // The forwarding gateway could name any client address, so this one is its own, as behind a load balancer with SNAT.
-    let inbound = InboundConnection { stream, client: peer.address, bytes, hello, is_proxied };
+    let inbound = InboundConnection {
+        stream,
+        client: peer.address,
+        bytes,
+        hello,
+        is_proxied,
+    };
     listen::route(proxy, applied, inbound, retired, permit).await
 }
 
@@ -81,19 +97,34 @@ pub(super) async fn connect_any<S, F: Future<Output = Result<S, DialError>>>(
     session: Option<SocketAddr>,
     dial: impl Fn(Arc<PeerPath>, SocketAddr, Duration) -> F,
 ) -> Result<(RemoteGateway, S), DialError> {
-    let peer = |address| RemoteGateway { cluster: cluster.clone(), address };
-    let addresses = proxy.current().and_then(|applied| applied.config.paths.reverse_to.get(cluster).cloned());
+    let peer = |address| RemoteGateway {
+        cluster: cluster.clone(),
+        address,
+    };
+    let addresses = proxy
+        .current()
+        .and_then(|applied| applied.config.paths.reverse_to.get(cluster).cloned());
     let mut order = Vec::from_iter(addresses.unwrap_or_default());
     order.retain(|address| {
-        session.is_none_or(|session| session == *address || proxy.links.is_verified(&peer(*address)))
+        session
+            .is_none_or(|session| session == *address || proxy.links.is_verified(&peer(*address)))
     });
     order.shuffle(&mut rand::rng());
     order.sort_by_cached_key(|address| {
-        (proxy.health.status(None, &peer(*address)), Some(*address) != session)
+        (
+            proxy.health.status(None, &peer(*address)),
+            Some(*address) != session,
+        )
     });
     let (mut order, first_error) = (order.into_iter().take(MAX_ATTEMPTS), OnceLock::new());
-    let next =
-        || order.next().map(|address| (address, proxy.peers.path(&peer(address)).timing().attempt_delay()));
+    let next = || {
+        order.next().map(|address| {
+            (
+                address,
+                proxy.peers.path(&peer(address)).timing().attempt_delay(),
+            )
+        })
+    };
     let attempt = |address| {
         let path = proxy.peers.path(&peer(address));
         let limit = path.timing().step_timeout(proxy.limits.dial());
@@ -106,9 +137,11 @@ pub(super) async fn connect_any<S, F: Future<Output = Result<S, DialError>>>(
         }
     };
     let connected = race(next, attempt, record).await;
-    connected.map(|(address, stream)| (peer(address), stream)).ok_or_else(|| {
-        first_error.into_inner().unwrap_or_else(|| {
-            DialError::Connect(std::io::Error::other("the cluster has no gateway address"))
+    connected
+        .map(|(address, stream)| (peer(address), stream))
+        .ok_or_else(|| {
+            first_error.into_inner().unwrap_or_else(|| {
+                DialError::Connect(std::io::Error::other("the cluster has no gateway address"))
+            })
         })
-    })
 }

@@ -37,13 +37,18 @@ pub(crate) async fn run(proxy: Arc<ProxyState>, drain: DrainWatcher) {
             .as_ref()
             .map(|applied| forwarders(&applied.config))
             .unwrap_or_default();
-        handles.extract_if(.., |key, _| !wanted.contains(key)).for_each(|(_, handle)| handle.abort());
+        handles
+            .extract_if(.., |key, _| !wanted.contains(key))
+            .for_each(|(_, handle)| handle.abort());
         for (cluster, domain) in wanted {
-            handles.entry((cluster.clone(), domain.clone())).or_insert_with(|| {
-                let (sessions, handle) = abortable(Forwarder::new(&proxy, cluster, domain).keep_sessions());
-                running.push(sessions);
-                handle
-            });
+            handles
+                .entry((cluster.clone(), domain.clone()))
+                .or_insert_with(|| {
+                    let (sessions, handle) =
+                        abortable(Forwarder::new(&proxy, cluster, domain).keep_sessions());
+                    running.push(sessions);
+                    handle
+                });
         }
         tokio::select! {
             Ok(()) = changes.changed() => {}
@@ -59,5 +64,7 @@ fn forwarders(config: &GatewayConfig) -> BTreeSet<(ClusterId, TrustDomain)> {
         .cluster_domains
         .iter()
         .filter(|(_, cluster)| config.paths.reverse_to.contains_key(*cluster));
-    domains.map(|(domain, cluster)| (cluster.clone(), domain.clone())).collect()
+    domains
+        .map(|(domain, cluster)| (cluster.clone(), domain.clone()))
+        .collect()
 }

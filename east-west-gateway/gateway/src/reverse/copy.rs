@@ -30,12 +30,18 @@ pub(crate) struct Side {
 impl Side {
     /// After these first bytes of TLS.
     pub(crate) fn new(stream: TcpStream, is_proxied: bool, received: &[u8], sent: &[u8]) -> Self {
-        Self { stream, tunnel: is_proxied.then(|| ProxyTunnel::after(received, sent)) }
+        Self {
+            stream,
+            tunnel: is_proxied.then(|| ProxyTunnel::after(received, sent)),
+        }
     }
 
     /// Without an HTTP proxy.
     pub(crate) fn direct(stream: TcpStream) -> Self {
-        Self { stream, tunnel: None }
+        Self {
+            stream,
+            tunnel: None,
+        }
     }
 
     pub(crate) fn is_proxied(&self) -> bool {
@@ -51,8 +57,14 @@ pub(crate) async fn copy_tls(
     tracked: &mut TrackedConnection,
 ) -> RelayOutcome {
     let (of_client, of_server) = (Received::default(), Received::default());
-    let mut client = Watched { side: client, received: &of_client };
-    let mut server = Watched { side: server, received: &of_server };
+    let mut client = Watched {
+        side: client,
+        received: &of_client,
+    };
+    let mut server = Watched {
+        side: server,
+        received: &of_server,
+    };
     // A rejected client has sent nothing after its first bytes, and must not keep its connection by staying silent.
     let first_wait = Duration::from_secs(proxy.limits.handshake_seconds);
     let outcome = tokio::select! {
@@ -94,8 +106,14 @@ impl AsyncRead for Watched<'_> {
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         ready!(match &mut *self.side {
-            Side { stream, tunnel: Some(tunnel) } => tunnel.poll_read(stream, cx, buf),
-            Side { stream, tunnel: None } => Pin::new(stream).poll_read(cx, buf),
+            Side {
+                stream,
+                tunnel: Some(tunnel),
+            } => tunnel.poll_read(stream, cx, buf),
+            Side {
+                stream,
+                tunnel: None,
+            } => Pin::new(stream).poll_read(cx, buf),
         })?;
         if buf.filled().len() > before {
             self.received.has_data.store(true, Ordering::Relaxed);
@@ -107,10 +125,20 @@ impl AsyncRead for Watched<'_> {
 }
 
 impl AsyncWrite for Watched<'_> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        data: &[u8],
+    ) -> Poll<io::Result<usize>> {
         match &mut *self.side {
-            Side { stream, tunnel: Some(tunnel) } => tunnel.poll_write(stream, cx, data),
-            Side { stream, tunnel: None } => Pin::new(stream).poll_write(cx, data),
+            Side {
+                stream,
+                tunnel: Some(tunnel),
+            } => tunnel.poll_write(stream, cx, data),
+            Side {
+                stream,
+                tunnel: None,
+            } => Pin::new(stream).poll_write(cx, data),
         }
     }
 
@@ -120,8 +148,14 @@ impl AsyncWrite for Watched<'_> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut *self.side {
-            Side { stream, tunnel: Some(tunnel) } => tunnel.poll_shutdown(stream, cx),
-            Side { stream, tunnel: None } => Pin::new(stream).poll_shutdown(cx),
+            Side {
+                stream,
+                tunnel: Some(tunnel),
+            } => tunnel.poll_shutdown(stream, cx),
+            Side {
+                stream,
+                tunnel: None,
+            } => Pin::new(stream).poll_shutdown(cx),
         }
     }
 }
@@ -141,14 +175,26 @@ mod tests {
 
     async fn pair() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let near = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
         (near, listener.accept().await.unwrap().0)
     }
 
     async fn forward(mut client: Side, mut server: Side) -> &'static str {
         let proxy = ProxyState::new(Limits::default(), Metrics::new(&mut Registry::default()));
-        let mut tracked = proxy.tracker.register(ConnectionKind::Forwarded(None)).unwrap();
-        copy_tls(&proxy, [&mut client, &mut server], &Bytes::default(), &mut tracked).await.label()
+        let mut tracked = proxy
+            .tracker
+            .register(ConnectionKind::Forwarded(None))
+            .unwrap();
+        copy_tls(
+            &proxy,
+            [&mut client, &mut server],
+            &Bytes::default(),
+            &mut tracked,
+        )
+        .await
+        .label()
     }
 
     /// Like Squid, it closes both directions at the first FIN.
@@ -165,7 +211,11 @@ mod tests {
     async fn exchange(request: &[u8], is_server_first: bool) -> ([Vec<u8>; 2], [&'static str; 2]) {
         let ((client, from_client), (to_server, server)) = (pair().await, pair().await);
         let ((to_proxy, left), (right, from_proxy)) = (pair().await, pair().await);
-        let [mut first, mut second] = if is_server_first { [server, client] } else { [client, server] };
+        let [mut first, mut second] = if is_server_first {
+            [server, client]
+        } else {
+            [client, server]
+        };
         let ends = async {
             let mut received = [Vec::new(), Vec::new()];
             first.write_all(request).await.unwrap();
@@ -190,12 +240,18 @@ mod tests {
     async fn half_close_of_each_side_passes_an_http_proxy() {
         for is_server_first in [false, true] {
             let (received, outcomes) = exchange(RECORD, is_server_first).await;
-            assert_eq!((received, outcomes), ([RECORD.to_vec(), RECORD.to_vec()], ["finished"; 2]));
+            assert_eq!(
+                (received, outcomes),
+                ([RECORD.to_vec(), RECORD.to_vec()], ["finished"; 2])
+            );
         }
     }
 
     #[tokio::test]
     async fn truncated_record_closes_the_tunnel() {
-        assert_eq!(exchange(&RECORD[..6], false).await.0, [RECORD[..6].to_vec(), Vec::new()]);
+        assert_eq!(
+            exchange(&RECORD[..6], false).await.0,
+            [RECORD[..6].to_vec(), Vec::new()]
+        );
     }
 }

@@ -34,13 +34,20 @@ pub(crate) async fn to_reverse_session(
     inbound: InboundConnection,
     permit: &mut Permit,
 ) -> Result<Box<Relayed>, RefusalReason> {
-    let InboundConnection { stream: mut client, client: address, bytes, .. } = inbound;
+    let InboundConnection {
+        stream: mut client,
+        client: address,
+        bytes,
+        ..
+    } = inbound;
     if bytes.len() > MAX_HELLO {
         return Err(RefusalReason::LongHello);
     }
     // Any client can reach the public listener, so its limits must not count local clients.
     let is_relayed = arrival == Arrival::Public;
-    let admitted = is_relayed.then(|| proxy.admission.admit_relayed(cluster)).transpose()?;
+    let admitted = is_relayed
+        .then(|| proxy.admission.admit_relayed(cluster))
+        .transpose()?;
     let own = if is_relayed {
         proxy.forward_permits.try_acquire(cluster)
     } else {
@@ -49,18 +56,32 @@ pub(crate) async fn to_reverse_session(
     *permit = own.ok_or(RefusalReason::TooManyConnections)?;
     let tracked = proxy
         .tracker
-        .register(ConnectionKind::Forwarded(is_relayed.then(|| cluster.clone())))
+        .register(ConnectionKind::Forwarded(
+            is_relayed.then(|| cluster.clone()),
+        ))
         .map_err(refusal)?;
-    let (hello, limit) = (Bytes::from(bytes), Duration::from_secs(proxy.limits.handshake_seconds));
+    let (hello, limit) = (
+        Bytes::from(bytes),
+        Duration::from_secs(proxy.limits.handshake_seconds),
+    );
     let callback = tokio::select! {
         callback = timeout(limit, proxy.reverse_from.request_callback(cluster, hello.clone())) => callback,
         // Callbacks for clients that have given up would keep an overloaded gateway busy.
         true = has_closed(&client, &hello) => return Err(RefusalReason::ClientClosed),
     };
-    let Callback { stream, response, is_proxied } =
-        callback.ok().flatten().ok_or(RefusalReason::NoReverseSession)?;
+    let Callback {
+        stream,
+        response,
+        is_proxied,
+    } = callback
+        .ok()
+        .flatten()
+        .ok_or(RefusalReason::NoReverseSession)?;
     let server = TcpStream::from_std(stream).map_err(|_| RefusalReason::Unreachable)?;
-    client.write_all(&response).await.map_err(|_| RefusalReason::ClientClosed)?;
+    client
+        .write_all(&response)
+        .await
+        .map_err(|_| RefusalReason::ClientClosed)?;
     let counters = proxy.metrics.forwarded_bytes(cluster);
     counters.from_client.inc_by(hello.len() as u64);
     counters.to_client.inc_by(response.len() as u64);
@@ -74,7 +95,8 @@ pub(crate) async fn to_reverse_session(
 /// Whether nothing but a FIN, or the mark that replaces it, follows the first bytes of a client.
 async fn has_closed(client: &TcpStream, first: &[u8]) -> bool {
     let mut next = [0];
-    !matches!(client.peek(&mut next).await, Ok(1)) || RecordPosition::after(first).advance(&next) == 0
+    !matches!(client.peek(&mut next).await, Ok(1))
+        || RecordPosition::after(first).advance(&next) == 0
 }
 
 /// Connects a local client that cannot use the HTTP proxy with the cluster of `tag`. It dials only the targets that it has for its own
@@ -88,29 +110,51 @@ pub(crate) async fn to_target(
 ) -> Result<Box<Relayed>, RefusalReason> {
     let (port, _subset) = sni::parse(inbound.hello.server_name.as_deref().unwrap_or_default())?;
     let import = config.egress.get(&port).ok_or(RefusalReason::UnknownName)?;
-    *permit =
-        proxy.egress_permits.try_acquire(inbound.client.ip()).ok_or(RefusalReason::TooManyConnections)?;
+    *permit = proxy
+        .egress_permits
+        .try_acquire(inbound.client.ip())
+        .ok_or(RefusalReason::TooManyConnections)?;
     let health = |target: &Target| proxy.health.status(Some(&port), target);
-    let all = pick::targets(import, Choice::new(rand::random(), None), usize::MAX, health);
+    let all = pick::targets(
+        import,
+        Choice::new(rand::random(), None),
+        usize::MAX,
+        health,
+    );
     // The client could send anything to an address that is not a gateway. The address of this listener would make a loop.
     let is_usable = |target: &&Target| {
         ClusterTag::of(&target.cluster) == tag && proxy.links.is_verified(&peer_of(target))
     };
-    let mut order = all.into_iter().filter(is_usable).take(MAX_ATTEMPTS).collect::<Vec<_>>().into_iter();
+    let mut order = all
+        .into_iter()
+        .filter(is_usable)
+        .take(MAX_ATTEMPTS)
+        .collect::<Vec<_>>()
+        .into_iter();
     let dial = |target: &Target| {
         let (path, address) = (proxy.peers.path(&peer_of(target)), target.address);
-        async move { path.connect_tcp(address, path.timing().step_timeout(proxy.limits.dial())).await }
+        async move {
+            path.connect_tcp(address, path.timing().step_timeout(proxy.limits.dial()))
+                .await
+        }
     };
-    let (target, mut server) =
-        connect_first(proxy, &port, &mut order, dial).await.ok_or(RefusalReason::Unreachable)?;
+    let (target, mut server) = connect_first(proxy, &port, &mut order, dial)
+        .await
+        .ok_or(RefusalReason::Unreachable)?;
     let is_proxied = proxy.peers.path(&peer_of(target)).is_proxied();
     server
         .write_all(&with_proxied(is_proxied, &inbound.bytes))
         .await
         .map_err(|_| RefusalReason::Unreachable)?;
-    let tracked = proxy.tracker.register(ConnectionKind::Forwarded(None)).map_err(refusal)?;
+    let tracked = proxy
+        .tracker
+        .register(ConnectionKind::Forwarded(None))
+        .map_err(refusal)?;
     let counters = proxy.metrics.forwarded_bytes(&target.cluster);
     counters.from_client.inc_by(inbound.bytes.len() as u64);
-    let sides = [Side::direct(inbound.stream), Side::new(server, is_proxied, &[], &inbound.bytes)];
+    let sides = [
+        Side::direct(inbound.stream),
+        Side::new(server, is_proxied, &[], &inbound.bytes),
+    ];
     Ok(Relayed::forwarded(sides, tracked, None, Some(counters)))
 }

@@ -59,34 +59,55 @@ impl Registry {
     /// The number of sessions of each cluster that has any.
     pub fn counts(&self) -> BTreeMap<ClusterId, usize> {
         let clusters = lock(&self.clusters);
-        let counts = clusters.iter().map(|(cluster, sessions)| (cluster.clone(), sessions.borrow().len()));
+        let counts = clusters
+            .iter()
+            .map(|(cluster, sessions)| (cluster.clone(), sessions.borrow().len()));
         counts.filter(|(_, count)| *count > 0).collect()
     }
 
     /// `None` if the cluster has too many sessions.
     pub(super) fn register(&self, cluster: &ClusterId) -> Option<Registered> {
         let (sender, clients) = mpsc::channel(MAX_QUEUED);
-        let (session, all) =
-            (Arc::new(Session { clients: sender, pinged_at: Instant::now().into() }), self.sessions(cluster));
+        let (session, all) = (
+            Arc::new(Session {
+                clients: sender,
+                pinged_at: Instant::now().into(),
+            }),
+            self.sessions(cluster),
+        );
         let is_added = all.send_if_modified(|all| {
             let has_room = all.len() < MAX_SESSIONS;
             all.extend(has_room.then(|| Arc::clone(&session)));
             has_room
         });
-        is_added.then(|| Registered { session, all, clients })
+        is_added.then(|| Registered {
+            session,
+            all,
+            clients,
+        })
     }
 
     /// Sends the first bytes of a client to the gateways of `cluster`, until one of them calls back. `None` if it has no session.
-    pub(super) async fn request_callback(&self, cluster: &ClusterId, hello: Bytes) -> Option<Callback> {
+    pub(super) async fn request_callback(
+        &self,
+        cluster: &ClusterId,
+        hello: Bytes,
+    ) -> Option<Callback> {
         let (ticket, (answer, answered)) = (Ticket(rand::random()), oneshot::channel());
         lock(&self.waiting).insert(ticket, answer);
-        let _waiting = Waiting { registry: self, ticket };
+        let _waiting = Waiting {
+            registry: self,
+            ticket,
+        };
         let mut sessions = self.sessions(cluster).subscribe();
         let ask = async {
             let mut asked = Vec::new();
             loop {
                 let next = select(
-                    &timeout(SESSION_WAIT, sessions.wait_for(|all| !all.is_empty())).await.ok()?.ok()?,
+                    &timeout(SESSION_WAIT, sessions.wait_for(|all| !all.is_empty()))
+                        .await
+                        .ok()?
+                        .ok()?,
                     &asked,
                 )?;
                 let _busy = next.clients.try_send(Notice::client(ticket, hello.clone()));
@@ -107,7 +128,9 @@ impl Registry {
 
     /// Whether the client of this notice still waits.
     pub(super) fn is_waiting(&self, notice: &Notice) -> bool {
-        notice.client_ticket().is_some_and(|ticket| lock(&self.waiting).contains_key(&ticket))
+        notice
+            .client_ticket()
+            .is_some_and(|ticket| lock(&self.waiting).contains_key(&ticket))
     }
 
     /// The client that waits for this ticket.
@@ -116,7 +139,10 @@ impl Registry {
     }
 
     fn sessions(&self, cluster: &ClusterId) -> Sessions {
-        lock(&self.clusters).entry(cluster.clone()).or_default().clone()
+        lock(&self.clusters)
+            .entry(cluster.clone())
+            .or_default()
+            .clone()
     }
 }
 
@@ -125,7 +151,13 @@ fn select(sessions: &[Arc<Session>], asked: &[Arc<Session>]) -> Option<Arc<Sessi
     let was_asked = |session| asked.iter().any(|other| Arc::ptr_eq(other, session));
     sessions
         .iter()
-        .min_by_key(|session| (session.is_late(), was_asked(*session), rand::random::<u32>()))
+        .min_by_key(|session| {
+            (
+                session.is_late(),
+                was_asked(*session),
+                rand::random::<u32>(),
+            )
+        })
         .cloned()
 }
 
@@ -143,7 +175,8 @@ impl Registered {
 
 impl Drop for Registered {
     fn drop(&mut self) {
-        self.all.send_modify(|all| all.retain(|other| !Arc::ptr_eq(other, &self.session)));
+        self.all
+            .send_modify(|all| all.retain(|other| !Arc::ptr_eq(other, &self.session)));
     }
 }
 
@@ -175,16 +208,26 @@ mod tests {
         let mut dead = registry.register(&west).unwrap();
         let successor = async {
             let ticket = dead.clients.recv().await.unwrap().client_ticket();
-            assert_eq!(dead.clients.recv().await.unwrap().client_ticket(), ticket, "a callback can be lost");
+            assert_eq!(
+                dead.clients.recv().await.unwrap().client_ticket(),
+                ticket,
+                "a callback can be lost"
+            );
             let mut successor = registry.register(&west).unwrap();
-            assert_eq!(successor.clients.recv().await.unwrap().client_ticket(), ticket);
+            assert_eq!(
+                successor.clients.recv().await.unwrap().client_ticket(),
+                ticket
+            );
             ticket.unwrap()
         };
         let ticket = tokio::select! {
             _ = registry.request_callback(&west, Bytes::new()) => panic!("the client has given up"),
             ticket = successor => ticket,
         };
-        assert!(registry.redeem(ticket).is_none(), "the ticket of a client that is gone is still valid");
+        assert!(
+            registry.redeem(ticket).is_none(),
+            "the ticket of a client that is gone is still valid"
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -193,8 +236,16 @@ mod tests {
         let mut sessions = [(); 4].map(|()| registry.register(&west).unwrap());
         tokio::time::advance(PING_INTERVAL * 2).await;
         sessions[2].record_ping();
-        assert!(registry.request_callback(&west, Bytes::new()).now_or_never().is_none());
-        assert_eq!(sessions.each_mut().map(|it| it.clients.try_recv().is_ok()), [false, false, true, false]);
+        assert!(
+            registry
+                .request_callback(&west, Bytes::new())
+                .now_or_never()
+                .is_none()
+        );
+        assert_eq!(
+            sessions.each_mut().map(|it| it.clients.try_recv().is_ok()),
+            [false, false, true, false]
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -203,6 +254,11 @@ mod tests {
         let all = Vec::from_iter(std::iter::from_fn(|| registry.register(&west)));
         assert_eq!(all.len(), MAX_SESSIONS);
         drop(all);
-        assert!(registry.request_callback(&west, Bytes::new()).await.is_none());
+        assert!(
+            registry
+                .request_callback(&west, Bytes::new())
+                .await
+                .is_none()
+        );
     }
 }

@@ -37,9 +37,15 @@ impl Replicas {
             replica.removed_at.get_or_insert_with(Instant::now);
             replica.is_known()
         });
-        all.extend(
-            ready.iter().map(|&address| (ReplicaId::of(address), Replica { address, removed_at: None })),
-        );
+        all.extend(ready.iter().map(|&address| {
+            (
+                ReplicaId::of(address),
+                Replica {
+                    address,
+                    removed_at: None,
+                },
+            )
+        }));
     }
 
     /// The replicas of the current configuration.
@@ -53,7 +59,10 @@ impl Replicas {
 
     /// The address of a ready or recently removed replica.
     pub(super) fn address(&self, id: ReplicaId) -> Option<SocketAddr> {
-        lock(&self.0).get(&id).filter(|replica| replica.is_known()).map(|replica| replica.address)
+        lock(&self.0)
+            .get(&id)
+            .filter(|replica| replica.is_known())
+            .map(|replica| replica.address)
     }
 }
 
@@ -63,11 +72,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn removed_replica_gets_callbacks_for_a_while() {
-        let (replicas, address) = (Replicas::default(), SocketAddr::from(([10, 0, 0, 1], 15_444)));
+        let (replicas, address) = (
+            Replicas::default(),
+            SocketAddr::from(([10, 0, 0, 1], 15_444)),
+        );
         replicas.update(&[address].into());
         tokio::time::advance(RETENTION).await;
         replicas.update(&BTreeSet::new());
-        assert_eq!((replicas.ready(), replicas.address(ReplicaId::of(address))), (vec![], Some(address)));
+        assert_eq!(
+            (replicas.ready(), replicas.address(ReplicaId::of(address))),
+            (vec![], Some(address))
+        );
         tokio::time::advance(RETENTION).await;
         assert_eq!(replicas.address(ReplicaId::of(address)), None);
     }

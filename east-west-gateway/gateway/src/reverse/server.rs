@@ -29,8 +29,13 @@ pub(super) async fn serve(
     replica: ReplicaId,
     permit: &mut Permit,
 ) -> Result<(), RefusalReason> {
-    let (stream, client) =
-        ingress::accept(proxy, Arc::clone(&applied), RequestedAccess::ReverseSession, inbound).await?;
+    let (stream, client) = ingress::accept(
+        proxy,
+        Arc::clone(&applied),
+        RequestedAccess::ReverseSession,
+        inbound,
+    )
+    .await?;
     let cluster = authorize_reverse_session(&applied.config, &client.id)?.clone();
     drop(applied);
     if let Some(session_permit) = proxy.session_permits.try_acquire(client.id.trust_domain()) {
@@ -43,7 +48,10 @@ pub(super) async fn serve(
         let mut session = proxy.reverse_from.register(&cluster)?;
         let mut notice = respond(proxy, &client, replica)?;
         loop {
-            timeout_at(deadline, stream.send(Bytes::from(notice.encode_to_vec()))).await.ok()?.ok()?;
+            timeout_at(deadline, stream.send(Bytes::from(notice.encode_to_vec())))
+                .await
+                .ok()?
+                .ok()?;
             notice = loop {
                 tokio::select! {
                     biased;
@@ -71,5 +79,9 @@ fn respond(proxy: &ProxyState, client: &VerifiedPeer, replica: ReplicaId) -> Opt
     let is_allowed = proxy.bundles.load().still_trusts(client)
         && authorize_reverse_session(&applied.config, &client.id).is_ok();
     let replicas = proxy.replicas.ready().into_iter().map(|(id, _)| id.0);
-    is_allowed.then(|| Notice { replica: replica.0, replicas: replicas.collect(), ..Notice::default() })
+    is_allowed.then(|| Notice {
+        replica: replica.0,
+        replicas: replicas.collect(),
+        ..Notice::default()
+    })
 }

@@ -55,9 +55,14 @@ impl Header {
 
     fn decode(fields: &[u8]) -> Option<Self> {
         let (replica, ticket) = str::from_utf8(fields).ok()?.split_at_checked(16)?;
-        let (replica, ticket) =
-            (u64::from_str_radix(replica, 16).ok()?, u128::from_str_radix(ticket, 16).ok()?);
-        Some(Self { replica: ReplicaId(replica), ticket: (ticket != 0).then_some(Ticket(ticket)) })
+        let (replica, ticket) = (
+            u64::from_str_radix(replica, 16).ok()?,
+            u128::from_str_radix(ticket, 16).ok()?,
+        );
+        Some(Self {
+            replica: ReplicaId(replica),
+            ticket: (ticket != 0).then_some(Ticket(ticket)),
+        })
     }
 
     /// Removes the header from the first `bytes` of a connection, and reads the rest of it. `None` if they are something else.
@@ -68,8 +73,10 @@ impl Header {
         if !read_if_prefixed(stream, bytes, MAGIC.as_bytes(), HEADER_LEN).await? {
             return Ok(None);
         }
-        let header =
-            bytes.get(MAGIC.len()..HEADER_LEN).and_then(Self::decode).ok_or(RefusalReason::NotTls)?;
+        let header = bytes
+            .get(MAGIC.len()..HEADER_LEN)
+            .and_then(Self::decode)
+            .ok_or(RefusalReason::NotTls)?;
         bytes.drain(..HEADER_LEN);
         Ok(Some(header))
     }
@@ -99,7 +106,11 @@ async fn read_if_prefixed(
     prefix: &[u8],
     length: usize,
 ) -> Result<bool, RefusalReason> {
-    while bytes.iter().zip(prefix).all(|(read, expected)| read == expected) {
+    while bytes
+        .iter()
+        .zip(prefix)
+        .all(|(read, expected)| read == expected)
+    {
         if bytes.len() >= length {
             return Ok(true);
         }
@@ -129,17 +140,25 @@ pub(super) struct Notice {
 
 impl Notice {
     pub(super) fn client(ticket: Ticket, hello: Bytes) -> Self {
-        Self { ticket: ticket.0.to_be_bytes().to_vec().into(), hello, ..Self::default() }
+        Self {
+            ticket: ticket.0.to_be_bytes().to_vec().into(),
+            hello,
+            ..Self::default()
+        }
     }
 
     pub(super) fn client_ticket(&self) -> Option<Ticket> {
-        Some(Ticket(u128::from_be_bytes(self.ticket.as_ref().try_into().ok()?)))
+        Some(Ticket(u128::from_be_bytes(
+            self.ticket.as_ref().try_into().ok()?,
+        )))
     }
 }
 
 /// Each message follows its length in four bytes.
 pub(super) fn framed<S: AsyncRead + AsyncWrite>(stream: S) -> Framed<S, LengthDelimitedCodec> {
-    let codec = LengthDelimitedCodec::builder().max_frame_length(MAX_MESSAGE).new_codec();
+    let codec = LengthDelimitedCodec::builder()
+        .max_frame_length(MAX_MESSAGE)
+        .new_codec();
     Framed::with_capacity(stream, codec, 256)
 }
 
@@ -149,19 +168,29 @@ mod tests {
 
     #[tokio::test]
     async fn header_is_read_in_any_parts_and_leaves_the_following_bytes() {
-        let header = Header { replica: ReplicaId(7), ticket: Some(Ticket(9)) };
+        let header = Header {
+            replica: ReplicaId(7),
+            ticket: Some(Ticket(9)),
+        };
         let sent = [header.encode(), b"hello".to_vec()].concat();
         assert_eq!(sent[..25], *b"ISTHMUS100000000000000070");
-        for (first, is_proxied) in (0..sent.len()).flat_map(|first| [(first, false), (first, true)]) {
+        for (first, is_proxied) in (0..sent.len()).flat_map(|first| [(first, false), (first, true)])
+        {
             let sent = with_proxied(is_proxied, &sent);
             let (mut bytes, mut rest) = (sent[..first].to_vec(), &sent[first..]);
             assert_eq!(read_proxied(&mut rest, &mut bytes).await, Ok(is_proxied));
             assert_eq!(Header::read(&mut rest, &mut bytes).await, Ok(Some(header)));
             assert_eq!([&bytes[..], rest].concat(), b"hello");
         }
-        assert_eq!(Header::read(&mut &sent[..20], &mut Vec::new()).await, Err(RefusalReason::NoHello));
+        assert_eq!(
+            Header::read(&mut &sent[..20], &mut Vec::new()).await,
+            Err(RefusalReason::NoHello)
+        );
         let mut bytes = Vec::new();
-        assert_eq!(Header::read(&mut &[22, 3, 1][..], &mut bytes).await, Ok(None));
+        assert_eq!(
+            Header::read(&mut &[22, 3, 1][..], &mut bytes).await,
+            Ok(None)
+        );
         assert_eq!(bytes, [22, 3, 1]);
     }
 }

@@ -40,7 +40,12 @@ pub struct ClientAuthorizer {
 impl ClientAuthorizer {
     /// Authorizes with this configuration. The connection tracker checks the connection again with the current one.
     pub fn new(applied: Arc<AppliedConfig>, access: RequestedAccess) -> Self {
-        Self { applied, access, outcome: OnceLock::new(), verified_client: OnceLock::new() }
+        Self {
+            applied,
+            access,
+            outcome: OnceLock::new(),
+            verified_client: OnceLock::new(),
+        }
     }
 
     /// The decision, or `None` if the handshake failed before it.
@@ -62,7 +67,9 @@ impl ClientAuthorizer {
             RequestedAccess::ReverseSession => {
                 authorize_reverse_session(&self.applied.config, caller).map(|_| caller.clone())
             }
-            RequestedAccess::Probe => authorize_probe(&self.applied.config, caller).map(|()| caller.clone()),
+            RequestedAccess::Probe => {
+                authorize_probe(&self.applied.config, caller).map(|()| caller.clone())
+            }
             RequestedAccess::Service(target) => {
                 authorize(&self.applied.config, target, caller).map(|_route| caller.clone())
             }
@@ -79,8 +86,14 @@ impl Authorize for ClientAuthorizer {
     fn authorize(&self, caller: &SpiffeId) -> Result<(), NotAuthorized> {
         match self.outcome.get_or_init(|| self.decide(caller)) {
             Ok(admitted) if admitted == caller => Ok(()),
-            Ok(_) => Err(NotAuthorized { id: caller.clone(), reason: "a different client was authorized" }),
-            Err(reason) => Err(NotAuthorized { id: caller.clone(), reason: reason.label() }),
+            Ok(_) => Err(NotAuthorized {
+                id: caller.clone(),
+                reason: "a different client was authorized",
+            }),
+            Err(reason) => Err(NotAuthorized {
+                id: caller.clone(),
+                reason: reason.label(),
+            }),
         }
     }
 }

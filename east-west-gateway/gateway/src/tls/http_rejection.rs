@@ -18,7 +18,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An empty SETTINGS frame, which must come first, and a GOAWAY frame without error and with last stream 0. It means
 /// that no stream was processed and all can be retried (RFC 9113 sections 3.4 and 6.8).
-const GO_AWAY: [u8; 26] = [0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+const GO_AWAY: [u8; 26] = [
+    0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+];
 
 /// Waits for the first request, responds in its protocol, and closes the connection.
 pub(super) async fn reject_http(mut client: ClientTlsStream, reason: RefusalReason) {

@@ -32,7 +32,10 @@ pub async fn send_reply<S>(
             }
         };
     }
-    match (preamble::send_reply(&mut client, server.is_ok()).await, server) {
+    match (
+        preamble::send_reply(&mut client, server.is_ok()).await,
+        server,
+    ) {
         (Ok(()), Ok(server)) => Ok((client, server)),
         // The client has disconnected.
         (Err(_), Ok(_)) => Err(RefusalReason::HandshakeFailed),
@@ -77,8 +80,14 @@ pub enum ConnectReply {
 }
 
 /// Sends the client data that was buffered so far to an endpoint that has accepted the connection.
-pub async fn connect_endpoint(server: &mut (impl AsyncWrite + Unpin), buffered: &[u8]) -> ConnectReply {
-    server.write_all(buffered).await.map_or_else(ConnectReply::Failed, |()| ConnectReply::Connected)
+pub async fn connect_endpoint(
+    server: &mut (impl AsyncWrite + Unpin),
+    buffered: &[u8],
+) -> ConnectReply {
+    server
+        .write_all(buffered)
+        .await
+        .map_or_else(ConnectReply::Failed, |()| ConnectReply::Connected)
 }
 
 /// Sends the client key and the buffered data to a peer, and forwards new data until the reply arrives.

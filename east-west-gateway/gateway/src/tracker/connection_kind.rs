@@ -99,9 +99,10 @@ impl ConnectionKind {
     /// Direction of the connection.
     pub fn direction(&self) -> Direction {
         match self {
-            Self::Terminated { .. } | Self::Relayed { .. } | Self::Forwarded(_) | Self::Machine(_) => {
-                Direction::Ingress
-            }
+            Self::Terminated { .. }
+            | Self::Relayed { .. }
+            | Self::Forwarded(_)
+            | Self::Machine(_) => Direction::Ingress,
             Self::Outbound { .. } => Direction::Egress,
             Self::Datagrams(session) => session.direction,
         }
@@ -111,15 +112,25 @@ impl ConnectionKind {
     /// preferred or ready stay open.
     pub fn check(&self, applied: &AppliedConfig, bundles: &BundleSet) -> Result<(), CloseReason> {
         let check_peer = |peer: &VerifiedPeer| {
-            if bundles.still_trusts(peer) { Ok(()) } else { Err(CloseReason::TrustWithdrawn) }
+            if bundles.still_trusts(peer) {
+                Ok(())
+            } else {
+                Err(CloseReason::TrustWithdrawn)
+            }
         };
         match self {
             Self::Terminated { target, caller } => {
                 check_peer(caller)?;
-                authorize(&applied.config, target, &caller.id).map(drop).map_err(CloseReason::NoLongerAllowed)
+                authorize(&applied.config, target, &caller.id)
+                    .map(drop)
+                    .map_err(CloseReason::NoLongerAllowed)
             }
             Self::Forwarded(Some(cluster))
-                if !applied.config.paths.reverse_cluster(cluster).is_some_and(|it| it.is_relayed) =>
+                if !applied
+                    .config
+                    .paths
+                    .reverse_cluster(cluster)
+                    .is_some_and(|it| it.is_relayed) =>
             {
                 Err(CloseReason::NoLongerAllowed(RefusalReason::WrongCluster))
             }
@@ -136,7 +147,11 @@ impl ConnectionKind {
             }
             Self::Datagrams(session) => {
                 session.peer.as_ref().map_or(Ok(()), check_peer)?;
-                if session.is_target_used(&applied.config)? { Ok(()) } else { Err(CloseReason::TargetGone) }
+                if session.is_target_used(&applied.config)? {
+                    Ok(())
+                } else {
+                    Err(CloseReason::TargetGone)
+                }
             }
         }
     }
@@ -145,10 +160,16 @@ impl ConnectionKind {
 impl DatagramSession {
     /// Whether the local endpoint is ready, and only a drain keeps new clients from it.
     fn is_withheld(&self, config: &GatewayConfig) -> bool {
-        let is_ready =
-            config.udp_ingress.get(&self.port).is_some_and(|port| port.endpoints.contains(&self.to));
+        let is_ready = config
+            .udp_ingress
+            .get(&self.port)
+            .is_some_and(|port| port.endpoints.contains(&self.to));
         config.withheld_endpoints.contains(&self.to.ip())
-            || (is_ready && config.drains_covering(&self.port.service, None).next().is_some())
+            || (is_ready
+                && config
+                    .drains_covering(&self.port.service, None)
+                    .next()
+                    .is_some())
     }
 
     fn is_target_used(&self, config: &GatewayConfig) -> Result<bool, CloseReason> {
@@ -159,7 +180,10 @@ impl DatagramSession {
                 Ok(route.service.endpoints.contains(&self.to) || self.is_withheld(config))
             }
             _ => {
-                let import = config.udp_egress.get(&self.port).ok_or(CloseReason::NoLongerImported)?;
+                let import = config
+                    .udp_egress
+                    .get(&self.port)
+                    .ok_or(CloseReason::NoLongerImported)?;
                 if self.peer.is_none() && self.is_withheld(config) {
                     return Ok(true);
                 }

@@ -28,18 +28,26 @@ impl EndpointRecorder {
 impl TrackedConnection {
     /// A handle that remains usable while the relay borrows the connection.
     pub fn endpoint_recorder(&self) -> EndpointRecorder {
-        EndpointRecorder { key: self.key, tracker: self.tracker.clone() }
+        EndpointRecorder {
+            key: self.key,
+            tracker: self.tracker.clone(),
+        }
     }
 }
 
 impl Entry {
     /// The completed drains that cover the connection.
-    fn drains<'a>(&self, config: &'a GatewayConfig) -> impl Iterator<Item = &'a DrainScope> + use<'a> {
+    fn drains<'a>(
+        &self,
+        config: &'a GatewayConfig,
+    ) -> impl Iterator<Item = &'a DrainScope> + use<'a> {
         let export = match &self.kind {
             ConnectionKind::Terminated { target, .. } | ConnectionKind::Relayed { target } => {
                 Some((target, self.endpoint))
             }
-            ConnectionKind::Outbound { port, .. } if self.endpoint.is_some() => Some((port, self.endpoint)),
+            ConnectionKind::Outbound { port, .. } if self.endpoint.is_some() => {
+                Some((port, self.endpoint))
+            }
             ConnectionKind::Datagrams(flow)
                 if flow.direction == Direction::Ingress || flow.peer.is_none() =>
             {
@@ -50,14 +58,21 @@ impl Entry {
             | ConnectionKind::Forwarded(_)
             | ConnectionKind::Machine(_) => None,
         };
-        export.map(|(port, endpoint)| config.drains_covering(&port.service, endpoint)).into_iter().flatten()
+        export
+            .map(|(port, endpoint)| config.drains_covering(&port.service, endpoint))
+            .into_iter()
+            .flatten()
     }
 }
 
 impl ConnectionTracker {
     /// The number of open connections for each completed drain. A connection counts for all drains that cover it.
     pub fn count_drained(&self, config: &GatewayConfig) -> BTreeMap<DrainScope, u32> {
-        let mut counts: BTreeMap<_, _> = config.drains.keys().map(|scope| (scope.clone(), 0_u32)).collect();
+        let mut counts: BTreeMap<_, _> = config
+            .drains
+            .keys()
+            .map(|scope| (scope.clone(), 0_u32))
+            .collect();
         if counts.is_empty() {
             return counts;
         }
@@ -74,8 +89,9 @@ impl ConnectionTracker {
     /// Closes the connections of the drains that close in `config`, and did not in `previous`. Later connections have no other target,
     /// or their client has not seen the drain, so they stay open.
     pub fn close_drained(&self, previous: &GatewayConfig, config: &GatewayConfig) {
-        let closes =
-            |config: &GatewayConfig, scope| config.drains.get(scope).is_some_and(|drain| drain.closes);
+        let closes = |config: &GatewayConfig, scope| {
+            config.drains.get(scope).is_some_and(|drain| drain.closes)
+        };
         let due: BTreeSet<_> = config
             .drains
             .keys()
@@ -91,6 +107,10 @@ impl ConnectionTracker {
             }
         }
         let scopes: Vec<_> = due.iter().map(ToString::to_string).collect();
-        tracing::info!(?scopes, closed, "closed the remaining connections to drained endpoints");
+        tracing::info!(
+            ?scopes,
+            closed,
+            "closed the remaining connections to drained endpoints"
+        );
     }
 }

@@ -44,7 +44,8 @@ impl PeerActivity {
     pub fn data_sent(&self) {
         if self.unanswered_since.load(Ordering::Relaxed) == 0 {
             let now = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
-            self.unanswered_since.store(now.saturating_add(1), Ordering::Relaxed);
+            self.unanswered_since
+                .store(now.saturating_add(1), Ordering::Relaxed);
             self.sent.notify_one();
         }
     }
@@ -104,7 +105,9 @@ impl PeerActivities {
     ) -> PeerConnection {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // Connections to an unreachable gateway may still be closing. New ones are tracked separately.
-        let known = all.get_mut(&peer).filter(|(peer_activity, _)| !peer_activity.unreachable.is_cancelled());
+        let known = all
+            .get_mut(&peer)
+            .filter(|(peer_activity, _)| !peer_activity.unreachable.is_cancelled());
         let peer_activity = match known {
             Some((peer_activity, count)) => {
                 *count += 1;
@@ -113,13 +116,19 @@ impl PeerActivities {
             None => {
                 let peer_activity = Arc::new(PeerActivity::new());
                 watch(Arc::clone(&peer_activity));
-                if let Some((previous, _)) = all.insert(peer.clone(), (Arc::clone(&peer_activity), 1)) {
+                if let Some((previous, _)) =
+                    all.insert(peer.clone(), (Arc::clone(&peer_activity), 1))
+                {
                     previous.unused.cancel();
                 }
                 peer_activity
             }
         };
-        PeerConnection { peer_activity, peer, all: self.clone() }
+        PeerConnection {
+            peer_activity,
+            peer,
+            all: self.clone(),
+        }
     }
 }
 
@@ -135,7 +144,9 @@ pub struct PeerConnection {
 impl Drop for PeerConnection {
     fn drop(&mut self) {
         let mut all = self.all.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some((peer_activity, count)) = all.get_mut(&self.peer) else { return };
+        let Some((peer_activity, count)) = all.get_mut(&self.peer) else {
+            return;
+        };
         if !Arc::ptr_eq(peer_activity, &self.peer_activity) {
             return;
         }
@@ -157,13 +168,19 @@ mod tests {
     async fn silence_starts_with_unanswered_data() {
         let peer_activity = PeerActivity::new();
         assert!(
-            tokio::time::timeout(LIMIT * 100, peer_activity.wait_for_silence(LIMIT)).await.is_err(),
+            tokio::time::timeout(LIMIT * 100, peer_activity.wait_for_silence(LIMIT))
+                .await
+                .is_err(),
             "no data was sent"
         );
         // The paused clock advances when all tasks wait.
         for _ in 0..10 {
             peer_activity.data_sent();
-            assert!(tokio::time::timeout(LIMIT / 2, peer_activity.wait_for_silence(LIMIT)).await.is_err());
+            assert!(
+                tokio::time::timeout(LIMIT / 2, peer_activity.wait_for_silence(LIMIT))
+                    .await
+                    .is_err()
+            );
             peer_activity.data_received();
         }
         peer_activity.data_sent();
@@ -178,7 +195,10 @@ mod tests {
         let watched = Mutex::new(Vec::new());
         let connect = || {
             peer_activities.add_connection(
-                RemoteGateway { cluster: "west".parse().unwrap(), address },
+                RemoteGateway {
+                    cluster: "west".parse().unwrap(),
+                    address,
+                },
                 |peer_activity| watched.lock().unwrap().push(peer_activity),
             )
         };

@@ -16,7 +16,10 @@ use federation_trust::{DomainCa, Lifetime};
 use super::*;
 
 fn target() -> ServicePortId {
-    ServicePortId { service: "demo/echo".parse().unwrap(), port: NonZeroU16::MIN }
+    ServicePortId {
+        service: "demo/echo".parse().unwrap(),
+        port: NonZeroU16::MIN,
+    }
 }
 
 /// The CA that signs for a trust domain in all tests.
@@ -27,7 +30,14 @@ fn ca(name: &str) -> &'static DomainCa {
 }
 
 fn new_ca(name: &str) -> DomainCa {
-    DomainCa::create(&name.parse().unwrap(), Lifetime { not_before: 0, not_after: 4_000_000_000 }).unwrap()
+    DomainCa::create(
+        &name.parse().unwrap(),
+        Lifetime {
+            not_before: 0,
+            not_after: 4_000_000_000,
+        },
+    )
+    .unwrap()
 }
 
 fn bundle(ca: &DomainCa) -> Bundle {
@@ -37,7 +47,9 @@ fn bundle(ca: &DomainCa) -> Bundle {
 /// The verified gateway of a cluster.
 fn gateway(domain: &str) -> VerifiedPeer {
     VerifiedPeer {
-        id: format!("spiffe://{domain}/isthmus/gateway").parse().unwrap(),
+        id: format!("spiffe://{domain}/isthmus/gateway")
+            .parse()
+            .unwrap(),
         ca_id: ca(domain).id(),
         serial: "4f0a".parse().unwrap(),
         description: None,
@@ -71,8 +83,13 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
     };
     let mut config = GatewayConfig {
         trust: Trust {
-            bundles: ["east.lab", "west.lab"].map(|name| (name.parse().unwrap(), bundle(ca(name)))).into(),
-            cluster_domains: BTreeMap::from([("east.lab".parse().unwrap(), "east".parse().unwrap())]),
+            bundles: ["east.lab", "west.lab"]
+                .map(|name| (name.parse().unwrap(), bundle(ca(name))))
+                .into(),
+            cluster_domains: BTreeMap::from([(
+                "east.lab".parse().unwrap(),
+                "east".parse().unwrap(),
+            )]),
             ..gateway_config("west").trust
         },
         ingress: BTreeMap::from([(target(), route)]),
@@ -80,15 +97,24 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
         ..gateway_config("west")
     };
     change(&mut config);
-    Arc::new(AppliedConfig { version: "v".to_owned(), config })
+    Arc::new(AppliedConfig {
+        version: "v".to_owned(),
+        config,
+    })
 }
 
 fn caller() -> ConnectionKind {
-    ConnectionKind::Terminated { target: target(), caller: gateway("east.lab").into() }
+    ConnectionKind::Terminated {
+        target: target(),
+        caller: gateway("east.lab").into(),
+    }
 }
 
 fn outbound() -> ConnectionKind {
-    ConnectionKind::Outbound { port: target(), server: Some(gateway("east.lab").into()) }
+    ConnectionKind::Outbound {
+        port: target(),
+        server: Some(gateway("east.lab").into()),
+    }
 }
 
 #[tokio::test]
@@ -99,35 +125,67 @@ async fn configuration_change_closes_only_forbidden_connections() {
     let mut outbound_connection = tracker.register(outbound()).unwrap();
     assert_eq!(apply(&tracker, |_| ()), 0);
     assert_eq!(apply(&tracker, |config| config.ingress.clear()), 1);
-    assert_eq!(caller.closed().await, CloseReason::NoLongerAllowed(RefusalReason::UnknownName));
+    assert_eq!(
+        caller.closed().await,
+        CloseReason::NoLongerAllowed(RefusalReason::UnknownName)
+    );
     // A connection is closed and counted once.
     assert_eq!(apply(&tracker, |config| config.ingress.clear()), 0);
     assert_eq!(apply(&tracker, |config| config.egress.clear()), 1);
-    assert_eq!(outbound_connection.closed().await, CloseReason::NoLongerImported);
+    assert_eq!(
+        outbound_connection.closed().await,
+        CloseReason::NoLongerImported
+    );
 }
 
 #[tokio::test]
 async fn new_connection_is_checked_against_current_configuration() {
     let tracker = ConnectionTracker::default();
     apply(&tracker, |config| config.trust.bundles.clear());
-    assert_eq!(tracker.register(caller()).err(), Some(CloseReason::TrustWithdrawn));
-    assert_eq!(tracker.register(outbound()).err(), Some(CloseReason::TrustWithdrawn));
-    apply(&tracker, |config| config.trust.bundles.values_mut().for_each(|b| b.authorities.clear()));
-    assert_eq!(tracker.register(outbound()).err(), Some(CloseReason::TrustWithdrawn));
-    assert_eq!(tracker.count(Direction::Ingress) + tracker.count(Direction::Egress), 0);
+    assert_eq!(
+        tracker.register(caller()).err(),
+        Some(CloseReason::TrustWithdrawn)
+    );
+    assert_eq!(
+        tracker.register(outbound()).err(),
+        Some(CloseReason::TrustWithdrawn)
+    );
+    apply(&tracker, |config| {
+        config
+            .trust
+            .bundles
+            .values_mut()
+            .for_each(|b| b.authorities.clear())
+    });
+    assert_eq!(
+        tracker.register(outbound()).err(),
+        Some(CloseReason::TrustWithdrawn)
+    );
+    assert_eq!(
+        tracker.count(Direction::Ingress) + tracker.count(Direction::Egress),
+        0
+    );
 }
 
 #[tokio::test]
 async fn relayed_connections_stay_open_until_the_export_ends() {
     let end_to_end = |config: &mut GatewayConfig| {
-        config.ingress.values_mut().for_each(|route| route.end_to_end = true);
+        config
+            .ingress
+            .values_mut()
+            .for_each(|route| route.end_to_end = true);
     };
     let tracker = ConnectionTracker::default();
     apply(&tracker, end_to_end);
-    let mut tracked = tracker.register(ConnectionKind::Relayed { target: target() }).unwrap();
+    let mut tracked = tracker
+        .register(ConnectionKind::Relayed { target: target() })
+        .unwrap();
     assert_eq!(apply(&tracker, |_| ()), 0);
     assert_eq!(apply(&tracker, |config| config.ingress.clear()), 1);
-    assert_eq!(tracked.closed().await, CloseReason::NoLongerAllowed(RefusalReason::UnknownName));
+    assert_eq!(
+        tracked.closed().await,
+        CloseReason::NoLongerAllowed(RefusalReason::UnknownName)
+    );
 }
 
 #[tokio::test]
@@ -136,7 +194,13 @@ async fn drain_closes_remaining_connections() {
     let closed = tracker.register(caller()).unwrap();
     let mut remaining = tracker.register(outbound()).unwrap();
     drop(closed);
-    assert_eq!((tracker.count(Direction::Ingress), tracker.count(Direction::Egress)), (0, 1));
+    assert_eq!(
+        (
+            tracker.count(Direction::Ingress),
+            tracker.count(Direction::Egress)
+        ),
+        (0, 1)
+    );
     tracker.close_all(CloseReason::Draining);
     assert_eq!(remaining.closed().await, CloseReason::Draining);
 }
@@ -145,26 +209,48 @@ async fn drain_closes_remaining_connections() {
 async fn connection_closes_when_ca_of_peer_is_removed() {
     let replace = |by: Vec<CaCertificate>| {
         move |config: &mut GatewayConfig| {
-            config.trust.bundles.get_mut(&"east.lab".parse().unwrap()).unwrap().authorities = by;
+            config
+                .trust
+                .bundles
+                .get_mut(&"east.lab".parse().unwrap())
+                .unwrap()
+                .authorities = by;
         }
     };
-    let (old, new) = (ca("east.lab").ca_certificate(), new_ca("east.lab").ca_certificate());
+    let (old, new) = (
+        ca("east.lab").ca_certificate(),
+        new_ca("east.lab").ca_certificate(),
+    );
     let tracker = ConnectionTracker::default();
     apply(&tracker, |_| ());
     let mut inbound = tracker.register(caller()).unwrap();
     let mut outbound_connection = tracker.register(outbound()).unwrap();
-    assert_eq!(apply(&tracker, replace(vec![new.clone(), old])), 0, "an additional CA closes nothing");
+    assert_eq!(
+        apply(&tracker, replace(vec![new.clone(), old])),
+        0,
+        "an additional CA closes nothing"
+    );
     assert_eq!(apply(&tracker, replace(vec![new])), 2);
     assert_eq!(inbound.closed().await, CloseReason::TrustWithdrawn);
-    assert_eq!(outbound_connection.closed().await, CloseReason::TrustWithdrawn);
-    assert_eq!(tracker.register(caller()).err(), Some(CloseReason::TrustWithdrawn), "trust was removed");
+    assert_eq!(
+        outbound_connection.closed().await,
+        CloseReason::TrustWithdrawn
+    );
+    assert_eq!(
+        tracker.register(caller()).err(),
+        Some(CloseReason::TrustWithdrawn),
+        "trust was removed"
+    );
 }
 
 #[tokio::test]
 async fn rotation_keeps_connections_and_revocation_closes_them() {
     let east: &TrustDomain = &"east.lab".parse().unwrap();
     let end_to_end = |config: &mut GatewayConfig| {
-        config.ingress.values_mut().for_each(|route| route.end_to_end = true);
+        config
+            .ingress
+            .values_mut()
+            .for_each(|route| route.end_to_end = true);
     };
     let rotated = |config: &mut GatewayConfig| {
         end_to_end(config);
@@ -174,7 +260,9 @@ async fn rotation_keeps_connections_and_revocation_closes_them() {
     };
     let tracker = ConnectionTracker::default();
     apply(&tracker, end_to_end);
-    let mut relayed = tracker.register(ConnectionKind::Relayed { target: target() }).unwrap();
+    let mut relayed = tracker
+        .register(ConnectionKind::Relayed { target: target() })
+        .unwrap();
     let mut outbound_connection = tracker.register(outbound()).unwrap();
     assert_eq!(apply(&tracker, rotated), 0);
     let revoked = |id: &'static str| {
@@ -185,8 +273,17 @@ async fn rotation_keeps_connections_and_revocation_closes_them() {
         }
     };
     // The clients of relayed connections are unknown.
-    assert_eq!(apply(&tracker, revoked("spiffe://east.lab/ns/demo/sa/echo")), 1);
+    assert_eq!(
+        apply(&tracker, revoked("spiffe://east.lab/ns/demo/sa/echo")),
+        1
+    );
     assert_eq!(relayed.closed().await, CloseReason::TrustWithdrawn);
-    assert_eq!(apply(&tracker, revoked("spiffe://east.lab/isthmus/gateway")), 1);
-    assert_eq!(outbound_connection.closed().await, CloseReason::TrustWithdrawn);
+    assert_eq!(
+        apply(&tracker, revoked("spiffe://east.lab/isthmus/gateway")),
+        1
+    );
+    assert_eq!(
+        outbound_connection.closed().await,
+        CloseReason::TrustWithdrawn
+    );
 }

@@ -50,7 +50,9 @@ impl Pool {
     ) -> Result<Opened, DialError> {
         // One step for a new session, and two in which the other gateway tries endpoints.
         let limit = self.step_timeout().saturating_mul(3);
-        timeout(limit, self.try_sessions(target, request)).await.unwrap_or(Err(DialError::TimedOut(limit)))
+        timeout(limit, self.try_sessions(target, request))
+            .await
+            .unwrap_or(Err(DialError::TimedOut(limit)))
     }
 
     /// A connection without a response has sent no data. So it can try another session when its session ends or stalls.
@@ -102,15 +104,21 @@ impl Pool {
         lease: Lease,
         request: &ConnectRequest,
     ) -> Result<Result<MovableStream, NotOpened>, h2::Error> {
-        let Ok(mut request) = request.to_http() else { return Ok(Err(NotOpened::Refused)) };
+        let Ok(mut request) = request.to_http() else {
+            return Ok(Err(NotOpened::Refused));
+        };
         if self.path.timing().needs_own_sessions() {
             MoveToken::random().offer(request.headers_mut());
         }
         let (response, stream) = session.send(request, lease).await?;
         Ok(match response.status {
             StatusCode::OK => {
-                let mover = |token| Box::new(ClientMover::new(self, &session, token)) as Box<dyn Mover>;
-                Ok(MovableStream::new(stream, MoveToken::offered(&response.headers).map(mover)))
+                let mover =
+                    |token| Box::new(ClientMover::new(self, &session, token)) as Box<dyn Mover>;
+                Ok(MovableStream::new(
+                    stream,
+                    MoveToken::offered(&response.headers).map(mover),
+                ))
             }
             StatusCode::FORBIDDEN => Err(NotOpened::Refused),
             _ => Err(NotOpened::Unreachable),
@@ -118,9 +126,15 @@ impl Pool {
     }
 
     async fn connect_single(&self, target: MtlsTarget<'_>) -> Result<Opened, DialError> {
-        let connected =
-            dial::connect_mtls(&self.path, target, self.context.credentials(), self.step_timeout());
-        connected.await.map(|(stream, server)| Opened::Single(Box::new(stream), server))
+        let connected = dial::connect_mtls(
+            &self.path,
+            target,
+            self.context.credentials(),
+            self.step_timeout(),
+        );
+        connected
+            .await
+            .map(|(stream, server)| Opened::Single(Box::new(stream), server))
     }
 
     fn step_timeout(&self) -> Duration {

@@ -27,7 +27,11 @@ impl Moves {
             Entry::Occupied(_) => return None,
             Entry::Vacant(entry) => entry.insert(sender),
         };
-        Some(Box::new(ServerMover { moves: self.clone(), key, stream }))
+        Some(Box::new(ServerMover {
+            moves: self.clone(),
+            key,
+            stream,
+        }))
     }
 
     /// Where the new stream of a connection goes. `None` if it has moved or ended, or belongs to another gateway.

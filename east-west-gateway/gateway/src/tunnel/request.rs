@@ -39,7 +39,12 @@ impl ConnectRequest {
     /// The request for a target with this SNI. `None` if the SNI does not name a service.
     pub fn of_sni(name: &str, transport: Transport, client: Option<SocketAddr>) -> Option<Self> {
         let (target, subset) = sni::parse(name).ok()?;
-        Some(Self { target, subset, transport, client })
+        Some(Self {
+            target,
+            subset,
+            transport,
+            client,
+        })
     }
 
     /// As an HTTP/2 request.
@@ -48,9 +53,9 @@ impl ConnectRequest {
         let request = Request::builder().method(Method::CONNECT);
         let mut request = match self.transport {
             Transport::Tcp => request.uri(format!("{host}:{port}")),
-            Transport::Udp => {
-                request.uri(format!("https://{host}{UDP_PATH}{host}/{port}/")).extension(CONNECT_UDP)
-            }
+            Transport::Udp => request
+                .uri(format!("https://{host}{UDP_PATH}{host}/{port}/"))
+                .extension(CONNECT_UDP),
         };
         if !self.subset.is_empty() {
             request = request.header(SUBSET, &self.subset);
@@ -76,22 +81,44 @@ impl ConnectRequest {
         let (transport, named) = match request.extensions().get::<Protocol>() {
             None => {
                 let authority = request.uri().authority();
-                (Transport::Tcp, authority.and_then(|it| it.as_str().rsplit_once(':')))
+                (
+                    Transport::Tcp,
+                    authority.and_then(|it| it.as_str().rsplit_once(':')),
+                )
             }
             Some(protocol) if *protocol == CONNECT_UDP => {
-                let named =
-                    request.uri().path().strip_prefix(UDP_PATH).and_then(|rest| rest.strip_suffix('/'));
-                (Transport::Udp, named.and_then(|named| named.split_once('/')))
+                let named = request
+                    .uri()
+                    .path()
+                    .strip_prefix(UDP_PATH)
+                    .and_then(|rest| rest.strip_suffix('/'));
+                (
+                    Transport::Udp,
+                    named.and_then(|named| named.split_once('/')),
+                )
             }
             Some(_) => return Err(RefusalReason::InvalidName),
         };
         let (host, port) = named.ok_or(RefusalReason::InvalidName)?;
-        let header = |name| request.headers().get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-        let client = |value: &str| value.strip_prefix("for=\"")?.strip_suffix('"')?.parse().ok();
+        let header = |name| {
+            request
+                .headers()
+                .get(name)
+                .and_then(|value: &HeaderValue| value.to_str().ok())
+        };
+        let client = |value: &str| {
+            value
+                .strip_prefix("for=\"")?
+                .strip_suffix('"')?
+                .parse()
+                .ok()
+        };
         Ok(Self {
             target: sni::parse_host(host, port)?,
             // A gateway of an earlier release takes the tag in its configuration for a part of the subset.
-            subset: ClusterTag::strip(header(SUBSET).unwrap_or_default()).1.to_ascii_lowercase(),
+            subset: ClusterTag::strip(header(SUBSET).unwrap_or_default())
+                .1
+                .to_ascii_lowercase(),
             transport,
             client: header(FORWARDED).and_then(client),
         })
@@ -117,8 +144,9 @@ impl MoveToken {
 
     /// The request that moves the connection.
     pub(super) fn to_request(self) -> Request<()> {
-        let mut request =
-            Request::connect("move.isthmus.internal:1").body(()).expect("the authority is valid");
+        let mut request = Request::connect("move.isthmus.internal:1")
+            .body(())
+            .expect("the authority is valid");
         self.write(request.headers_mut(), CONTINUES);
         request
     }
@@ -168,21 +196,35 @@ mod tests {
         ] {
             let client = client.map(|client| client.parse().unwrap());
             let target: ServicePortId = "demo/echo:80".parse().unwrap();
-            let request =
-                ConnectRequest { target: target.clone(), subset: subset.to_owned(), transport, client };
+            let request = ConnectRequest {
+                target: target.clone(),
+                subset: subset.to_owned(),
+                transport,
+                client,
+            };
             let of_sni = ConnectRequest::of_sni(&target.subset_sni(subset), transport, client);
             assert_eq!(of_sni.as_ref(), Some(&request));
-            assert_eq!(ConnectRequest::from_http(&request.to_http().unwrap()), Ok(request));
+            assert_eq!(
+                ConnectRequest::from_http(&request.to_http().unwrap()),
+                Ok(request)
+            );
         }
         let read = |method, uri: &str| {
             let request = Request::builder().method(method).uri(uri).body(()).unwrap();
             ConnectRequest::from_http(&request)
         };
         assert!(read(Method::CONNECT, "echo.demo.svc.cluster.local:80").is_ok());
-        for uri in
-            ["10.0.0.1:80", "echo.demo.svc.clusterset.local:0", "echo.demo.svc.clusterset.local", "[::1]:80"]
-        {
-            assert_eq!(read(Method::CONNECT, uri), Err(RefusalReason::InvalidName), "{uri}");
+        for uri in [
+            "10.0.0.1:80",
+            "echo.demo.svc.clusterset.local:0",
+            "echo.demo.svc.clusterset.local",
+            "[::1]:80",
+        ] {
+            assert_eq!(
+                read(Method::CONNECT, uri),
+                Err(RefusalReason::InvalidName),
+                "{uri}"
+            );
         }
         assert!(read(Method::GET, "http://echo.demo.svc.clusterset.local:80/").is_err());
     }
@@ -192,16 +234,24 @@ mod tests {
         let mut text = String::new();
         for transport in [Transport::Tcp, Transport::Udp] {
             let sni = "outbound_.80_.v2_.echo.demo.svc.clusterset.local";
-            let request = ConnectRequest::of_sni(sni, transport, "[fd00::1]:4711".parse().ok()).unwrap();
+            let request =
+                ConnectRequest::of_sni(sni, transport, "[fd00::1]:4711".parse().ok()).unwrap();
             let http = request.to_http().unwrap();
-            let protocol = http.extensions().get::<Protocol>().map_or("-", Protocol::as_str);
+            let protocol = http
+                .extensions()
+                .get::<Protocol>()
+                .map_or("-", Protocol::as_str);
             text += &format!("{} {} {protocol}\n", http.method(), http.uri());
             for (name, value) in http.headers() {
                 text += &format!("{name}: {}\n", value.to_str().unwrap());
             }
             assert_eq!(ConnectRequest::from_http(&http), Ok(request));
         }
-        for reason in [RefusalReason::NoEndpoint, RefusalReason::Unreachable, RefusalReason::PolicyDenied] {
+        for reason in [
+            RefusalReason::NoEndpoint,
+            RefusalReason::Unreachable,
+            RefusalReason::PolicyDenied,
+        ] {
             text += &format!("{}: {}\n", reason.label(), status(reason).as_u16());
         }
         fixtures::assert_unchanged("gateway-session.txt", text);

@@ -37,7 +37,8 @@ pub async fn serve(
     from: SocketAddr,
     retired: &CancellationToken,
 ) -> Result<(), RefusalReason> {
-    let mut options = server_options(u32::try_from(proxy.limits.max_connections).unwrap_or(u32::MAX));
+    let mut options =
+        server_options(u32::try_from(proxy.limits.max_connections).unwrap_or(u32::MAX));
     options.enable_connect_protocol();
     let limit = Duration::from_secs(proxy.limits.handshake_seconds);
     // No other connection reports to this path, so the session waits for its client as in an outage.
@@ -45,18 +46,29 @@ pub async fn serve(
     socket.report_to(Arc::clone(&path));
     let activity = socket.begin_session();
     let handshake = timeout(limit, options.handshake::<_, Bytes>(BatchedIo::new(client))).await;
-    let mut session =
-        handshake.map_err(|_| RefusalReason::SlowHandshake)?.map_err(|_| RefusalReason::HandshakeFailed)?;
-    let (pings, load) = (session.ping_pong().expect("the connection is new"), Arc::<SessionLoad>::default());
-    let mut monitor =
-        Monitor::start(pings, activity, path, Arc::clone(&load), proxy.peers.context.windows.clone());
+    let mut session = handshake
+        .map_err(|_| RefusalReason::SlowHandshake)?
+        .map_err(|_| RefusalReason::HandshakeFailed)?;
+    let (pings, load) = (
+        session.ping_pong().expect("the connection is new"),
+        Arc::<SessionLoad>::default(),
+    );
+    let mut monitor = Monitor::start(
+        pings,
+        activity,
+        path,
+        Arc::clone(&load),
+        proxy.peers.context.windows.clone(),
+    );
     let mut is_retired = false;
     loop {
         let next = poll_fn(|cx| {
             if let Poll::Ready(request) = session.poll_accept(cx) {
                 return Poll::Ready(request);
             }
-            while ready!(monitor.poll(cx, |size| session.set_initial_window_size(size))) != Liveness::Dead {}
+            while ready!(monitor.poll(cx, |size| session.set_initial_window_size(size)))
+                != Liveness::Dead
+            {}
             Poll::Ready(None)
         });
         tokio::select! {
@@ -99,7 +111,12 @@ impl NewStream {
 }
 
 /// Hands the stream to an open connection of the same client, which remains subject to its policies.
-fn continue_connection(proxy: &ProxyState, caller: &VerifiedPeer, token: MoveToken, stream: NewStream) {
+fn continue_connection(
+    proxy: &ProxyState,
+    caller: &VerifiedPeer,
+    token: MoveToken,
+    stream: NewStream,
+) {
     if !proxy.bundles.load().still_trusts(caller) {
         return stream.reject(StatusCode::FORBIDDEN);
     }
@@ -118,27 +135,41 @@ enum Server {
 }
 
 async fn handle(proxy: Arc<ProxyState>, caller: VerifiedPeer, from: SocketAddr, stream: NewStream) {
-    let move_key = MoveToken::offered(stream.request.headers()).map(|token| (caller.id.clone(), token));
+    let move_key =
+        MoveToken::offered(stream.request.headers()).map(|token| (caller.id.clone(), token));
     let connected = async {
         let request = ConnectRequest::from_http(&stream.request)?;
-        let client = if caller.id.is_gateway() { request.client.unwrap_or(from) } else { from };
+        let client = if caller.id.is_gateway() {
+            request.client.unwrap_or(from)
+        } else {
+            from
+        };
         if request.transport == Transport::Udp {
-            return datagrams::ingress::Opened::new(&proxy, &request, &caller, client).map(Server::Datagrams);
+            return datagrams::ingress::Opened::new(&proxy, &request, &caller, client)
+                .map(Server::Datagrams);
         }
         let permit = proxy.ingress_permits.try_acquire(caller.id.trust_domain());
         let permit = permit.ok_or(RefusalReason::TooManyConnections)?;
         let ConnectRequest { target, subset, .. } = request;
         let terminated = ingress::Terminated::register(&proxy, target, caller)?;
-        let server = terminated.connect(&proxy, &subset, client, Some(ClientKey::of(client.ip()))).await?;
+        let server = terminated
+            .connect(&proxy, &subset, client, Some(ClientKey::of(client.ip())))
+            .await?;
         Ok(Server::Connection(permit, terminated, server))
     };
     match connected.await {
         Ok(server) => {
             let (mut response, mut mover) = (Response::new(()), None);
             if let Some(key @ (_, token)) = move_key {
-                mover = proxy.moves.register(key).inspect(|_| token.offer(response.headers_mut()));
+                mover = proxy
+                    .moves
+                    .register(key)
+                    .inspect(|_| token.offer(response.headers_mut()));
             }
-            let Some(client) = stream.accept(response).map(|stream| MovableStream::new(stream, mover)) else {
+            let Some(client) = stream
+                .accept(response)
+                .map(|stream| MovableStream::new(stream, mover))
+            else {
                 return;
             };
             match server {

@@ -42,9 +42,18 @@ impl Pod {
         let pki = TestPki::new();
         let backend = backends::after_end("west").await;
         let mut config = pki.config("west");
-        config.ingress.insert(port("demo/echo", 80), route(&["*"], false, &[backend.address]));
+        config.ingress.insert(
+            port("demo/echo", 80),
+            route(&["*"], false, &[backend.address]),
+        );
         let directory = tempfile::tempdir().unwrap();
-        Self { pki, config, directory, token: watch::Sender::new("good".to_owned()), _backend: backend }
+        Self {
+            pki,
+            config,
+            directory,
+            token: watch::Sender::new("good".to_owned()),
+            _backend: backend,
+        }
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -70,17 +79,27 @@ impl Pod {
     }
 
     async fn agent(&self) -> FakeAgent {
-        self.agent_as(([127, 0, 0, 1], 0).into(), self.pki.identity(AGENT)).await
+        self.agent_as(([127, 0, 0, 1], 0).into(), self.pki.identity(AGENT))
+            .await
     }
 
     async fn agent_as(&self, listen: SocketAddr, identity: Identity) -> FakeAgent {
-        FakeAgent::start_tls(listen, identity, self.token.subscribe(), &self.pki, &self.config).await
+        FakeAgent::start_tls(
+            listen,
+            identity,
+            self.token.subscribe(),
+            &self.pki,
+            &self.config,
+        )
+        .await
     }
 
     fn gateway_config(&self, agent: SocketAddr) -> Config {
         let unused = LocalAddr::Tcp(agent);
         Config {
-            agent: format!("https://localhost:{}", agent.port()).parse().unwrap(),
+            agent: format!("https://localhost:{}", agent.port())
+                .parse()
+                .unwrap(),
             agent_ca: self.file("ca.pem"),
             agent_token_file: self.file("token"),
             ..gateway_config(&unused, &self.file("data"))
@@ -94,21 +113,30 @@ impl Pod {
     async fn assert_serves(&self, gateway: &TestGateway) {
         let name = port("demo/echo", 80).sni();
         let client = TestClient::new(&self.pki, "spiffe://east.lab/isthmus/gateway");
-        let mut stream = client.connect(gateway.addresses.ingress, &name).await.unwrap();
+        let mut stream = client
+            .connect(gateway.addresses.ingress, &name)
+            .await
+            .unwrap();
         assert_eq!(send_and_read(&mut stream, "x").await.unwrap(), "west:x");
     }
 }
 
 fn address(agent: &FakeAgent) -> SocketAddr {
-    let LocalAddr::Tcp(address) = agent.address else { panic!("the agent must listen on TCP") };
+    let LocalAddr::Tcp(address) = agent.address else {
+        panic!("the agent must listen on TCP")
+    };
     address
 }
 
 /// Waits until `/status` shows a failed connection to the agent with this error.
 async fn wait_for_problem(gateway: &TestGateway, text: &str) {
     let found = eventually(DEADLINE, async || {
-        let status: serde_json::Value = serde_json::from_str(&gateway.page("/status").await).unwrap();
-        let problem = status["agent"]["problem"].as_str().unwrap_or_default().to_owned();
+        let status: serde_json::Value =
+            serde_json::from_str(&gateway.page("/status").await).unwrap();
+        let problem = status["agent"]["problem"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned();
         status["agent"]["connected"] == false && problem.contains(text)
     });
     if found.await.is_err() {
@@ -118,7 +146,8 @@ async fn wait_for_problem(gateway: &TestGateway, text: &str) {
 
 async fn wait_connected(gateway: &TestGateway) {
     let connected = eventually(DEADLINE, async || {
-        let status: serde_json::Value = serde_json::from_str(&gateway.page("/status").await).unwrap();
+        let status: serde_json::Value =
+            serde_json::from_str(&gateway.page("/status").await).unwrap();
         status["agent"]["connected"] == true
     });
     if connected.await.is_err() {
@@ -133,7 +162,9 @@ async fn gateway_serves_without_tls_agent_after_restart() {
     let at = address(&agent);
     let gateway = pod.gateway(at).await;
     gateway.ready().await;
-    agent.report(|report| report.version == "v1" && report.problems.is_empty()).await;
+    agent
+        .report(|report| report.version == "v1" && report.problems.is_empty())
+        .await;
     pod.assert_serves(&gateway).await;
 
     agent.kill().await;
@@ -152,8 +183,9 @@ async fn gateway_serves_without_tls_agent_after_restart() {
     let agent = pod.agent_as(at, pod.pki.identity(AGENT)).await;
     wait_connected(&gateway).await;
     agent.report(|report| report.version == "v1").await;
-    let page =
-        gateway.page("/config").await + &gateway.page("/status").await + &gateway.page("/metrics").await;
+    let page = gateway.page("/config").await
+        + &gateway.page("/status").await
+        + &gateway.page("/metrics").await;
     assert!(!page.contains("\"good\""), "the token is visible");
 }
 
@@ -164,7 +196,12 @@ async fn gateway_waits_for_ca_file_and_reports_wrong_ca() {
     let agent = pod.agent().await;
     let gateway = pod.gateway(address(&agent)).await;
     wait_for_problem(&gateway, "waiting for the agent's CA: ").await;
-    assert!(gateway.page("/readyz").await.contains("waiting for a configuration from the agent"));
+    assert!(
+        gateway
+            .page("/readyz")
+            .await
+            .contains("waiting for a configuration from the agent")
+    );
 
     // Another CA of the same trust domain, which did not sign the agent's certificate.
     pod.put_ca(&new_ca("west.lab"));
@@ -181,8 +218,13 @@ async fn gateway_waits_for_ca_file_and_reports_wrong_ca() {
 async fn gateway_trusts_only_agent_of_its_trust_domain() {
     let pod = Pod::new().await;
     // All workloads of the cluster have a certificate of this CA.
-    for name in ["spiffe://west.lab/isthmus/gateway", "spiffe://west.lab/ns/demo/sa/isthmus-agent"] {
-        let other = pod.agent_as(([127, 0, 0, 1], 0).into(), pod.pki.identity(name)).await;
+    for name in [
+        "spiffe://west.lab/isthmus/gateway",
+        "spiffe://west.lab/ns/demo/sa/isthmus-agent",
+    ] {
+        let other = pod
+            .agent_as(([127, 0, 0, 1], 0).into(), pod.pki.identity(name))
+            .await;
         let gateway = pod.gateway(address(&other)).await;
         wait_for_problem(&gateway, "cannot watch the agent").await;
         assert!(!gateway.process.readiness.is_ready());
@@ -190,8 +232,10 @@ async fn gateway_trusts_only_agent_of_its_trust_domain() {
     }
     // The configured trust domain takes precedence over the one in the file.
     let agent = pod.agent().await;
-    let config =
-        Config { trust_domain: Some("east.lab".parse().unwrap()), ..pod.gateway_config(address(&agent)) };
+    let config = Config {
+        trust_domain: Some("east.lab".parse().unwrap()),
+        ..pod.gateway_config(address(&agent))
+    };
     let gateway = TestGateway::start_with_config(&config).await;
     wait_for_problem(&gateway, "contains no CA of east.lab").await;
 }

@@ -20,9 +20,16 @@ fn listening(listen: u16, groups: Vec<Vec<Target>>) -> EgressListener {
 }
 
 /// Starts a gateway whose egress listens on a loopback address that only this test uses.
-async fn start(agent: &FakeAgent, directory: &std::path::Path, own: std::net::IpAddr) -> TestGateway {
+async fn start(
+    agent: &FakeAgent,
+    directory: &std::path::Path,
+    own: std::net::IpAddr,
+) -> TestGateway {
     let config = Config {
-        egress: Egress { enabled: true, listen: vec![own] },
+        egress: Egress {
+            enabled: true,
+            listen: vec![own],
+        },
         ..gateway_config(&agent.address, directory)
     };
     TestGateway::start_with_config(&config).await
@@ -31,12 +38,23 @@ async fn start(agent: &FakeAgent, directory: &std::path::Path, own: std::net::Ip
 #[tokio::test]
 async fn import_is_served_on_assigned_port() {
     let pki = TestPki::new();
-    let (one, two) = (backends::after_end("one").await, backends::after_end("two").await);
+    let (one, two) = (
+        backends::after_end("one").await,
+        backends::after_end("two").await,
+    );
     let own = vip();
     let mut config = pki.config("east");
-    config.egress.insert(port("demo/one", 80), listening(16_001, vec![vec![local(one.address)]]));
-    config.egress.insert(port("demo/two", 80), listening(16_002, vec![vec![local(two.address)]]));
-    config.egress.insert(port("demo/none", 80), listening(16_003, vec![]));
+    config.egress.insert(
+        port("demo/one", 80),
+        listening(16_001, vec![vec![local(one.address)]]),
+    );
+    config.egress.insert(
+        port("demo/two", 80),
+        listening(16_002, vec![vec![local(two.address)]]),
+    );
+    config
+        .egress
+        .insert(port("demo/none", 80), listening(16_003, vec![]));
     let agent = FakeAgent::start(&pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = start(&agent, directory.path(), own).await;
@@ -48,26 +66,48 @@ async fn import_is_served_on_assigned_port() {
     };
     assert_eq!(call(16_001).await.unwrap(), "one:x");
     assert_eq!(call(16_002).await.unwrap(), "two:x");
-    assert!(call(16_003).await.is_err(), "connection without endpoints was accepted");
-    gateway.wait_for_metric("isthmus_gateway_egress_listeners{state=\"listening\"} 3").await;
+    assert!(
+        call(16_003).await.is_err(),
+        "connection without endpoints was accepted"
+    );
+    gateway
+        .wait_for_metric("isthmus_gateway_egress_listeners{state=\"listening\"} 3")
+        .await;
 
     // Two services swap their ports.
-    config.egress.insert(port("demo/one", 80), listening(16_002, vec![vec![local(one.address)]]));
-    config.egress.insert(port("demo/two", 80), listening(16_001, vec![vec![local(two.address)]]));
+    config.egress.insert(
+        port("demo/one", 80),
+        listening(16_002, vec![vec![local(one.address)]]),
+    );
+    config.egress.insert(
+        port("demo/two", 80),
+        listening(16_001, vec![vec![local(two.address)]]),
+    );
     config.egress.remove(&port("demo/none", 80));
     agent.send_config("v2", &config);
     gateway.wait_applied("v2").await;
     assert_eq!(call(16_001).await.unwrap(), "two:x");
     assert_eq!(call(16_002).await.unwrap(), "one:x");
-    assert!(TcpStream::connect((own, 16_003)).await.is_err(), "the listener is still open");
+    assert!(
+        TcpStream::connect((own, 16_003)).await.is_err(),
+        "the listener is still open"
+    );
 
     // A port in use affects only its own import.
     let _holder = TcpListener::bind((own, 16_004)).await.unwrap();
-    config.egress.insert(port("demo/three", 80), listening(16_004, vec![]));
+    config
+        .egress
+        .insert(port("demo/three", 80), listening(16_004, vec![]));
     agent.send_config("v3", &config);
     let report = agent.report(|report| report.version == "v3").await;
-    assert!(report.problems[0].contains("demo/three:80"), "{:?}", report.problems);
-    gateway.wait_for_metric("isthmus_gateway_egress_listeners{state=\"failed\"} 1").await;
+    assert!(
+        report.problems[0].contains("demo/three:80"),
+        "{:?}",
+        report.problems
+    );
+    gateway
+        .wait_for_metric("isthmus_gateway_egress_listeners{state=\"failed\"} 1")
+        .await;
     assert_eq!(call(16_001).await.unwrap(), "two:x");
 }
 
@@ -80,7 +120,9 @@ async fn one_change_among_two_thousand_listeners() {
     let own = vip();
     let import = |n: u16| listening(20_000 + n, vec![vec![local(backend.address)]]);
     let mut config: GatewayConfig = pki.config("east");
-    config.egress = (0..LISTENERS).map(|n| (port(&format!("demo/s{n}"), 80), import(n))).collect();
+    config.egress = (0..LISTENERS)
+        .map(|n| (port(&format!("demo/s{n}"), 80), import(n)))
+        .collect();
     let agent = FakeAgent::start(&pki, "v0", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let begun = Instant::now();
@@ -89,9 +131,13 @@ async fn one_change_among_two_thousand_listeners() {
     gateway.wait_applied("v0").await;
     println!("{LISTENERS} listeners opened in {:?}", begun.elapsed());
     gateway
-        .wait_for_metric(&format!("isthmus_gateway_egress_listeners{{state=\"listening\"}} {LISTENERS}"))
+        .wait_for_metric(&format!(
+            "isthmus_gateway_egress_listeners{{state=\"listening\"}} {LISTENERS}"
+        ))
         .await;
-    let mut stream = TcpStream::connect((own, 20_000 + LISTENERS - 1)).await.unwrap();
+    let mut stream = TcpStream::connect((own, 20_000 + LISTENERS - 1))
+        .await
+        .unwrap();
     assert_eq!(send_and_read(&mut stream, "x").await.unwrap(), "here:x");
 
     let moving = port("demo/s7", 80);
@@ -101,8 +147,13 @@ async fn one_change_among_two_thousand_listeners() {
         let begun = Instant::now();
         agent.send_config(&version, &config);
         gateway.wait_applied(&version).await;
-        println!("one of {LISTENERS} listeners moved in {:?}", begun.elapsed());
-        TcpStream::connect((own, 20_000 + LISTENERS + n)).await.unwrap();
+        println!(
+            "one of {LISTENERS} listeners moved in {:?}",
+            begun.elapsed()
+        );
+        TcpStream::connect((own, 20_000 + LISTENERS + n))
+            .await
+            .unwrap();
     }
     config.egress.clear();
     let begun = Instant::now();

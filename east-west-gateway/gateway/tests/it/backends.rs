@@ -62,7 +62,11 @@ pub(crate) async fn after_end(name: &'static str) -> Backend {
 }
 
 /// Like [`after_end`], with mTLS.
-pub(crate) async fn tls_after_end(name: &'static str, identity: Identity, bundles: SharedBundles) -> Backend {
+pub(crate) async fn tls_after_end(
+    name: &'static str,
+    identity: Identity,
+    bundles: SharedBundles,
+) -> Backend {
     tls(name, identity, bundles, "istio").await
 }
 
@@ -97,7 +101,12 @@ fn acceptor(identity: Identity, bundles: SharedBundles, alpn: &str) -> TlsAccept
     TlsAcceptor::from(config.unwrap())
 }
 
-async fn tls(name: &'static str, identity: Identity, bundles: SharedBundles, alpn: &'static str) -> Backend {
+async fn tls(
+    name: &'static str,
+    identity: Identity,
+    bundles: SharedBundles,
+    alpn: &'static str,
+) -> Backend {
     let acceptor = acceptor(identity, bundles, alpn);
     let (listener, address) = any().await;
     let accepting = tokio::spawn(async move {

@@ -26,22 +26,41 @@ impl Balancer {
     /// Sends connections to the gateways in turn, with `delay` in each direction.
     pub(crate) async fn start(gateways: Vec<SocketAddr>, delay: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, accepted) = (listener.local_addr().unwrap(), Arc::<AtomicUsize>::default());
-        let ((frozen, is_frozen), count) =
-            (watch::channel::<Frozen>(Box::new(|_| false)), Arc::clone(&accepted));
+        let (address, accepted) = (
+            listener.local_addr().unwrap(),
+            Arc::<AtomicUsize>::default(),
+        );
+        let ((frozen, is_frozen), count) = (
+            watch::channel::<Frozen>(Box::new(|_| false)),
+            Arc::clone(&accepted),
+        );
         let recorded = Arc::<Mutex<Vec<u8>>>::default();
         let record = Arc::clone(&recorded);
         tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
                 let number = count.fetch_add(1, Ordering::Relaxed);
-                let Ok(far) = TcpStream::connect(gateways[number % gateways.len()]).await else { continue };
+                let Ok(far) = TcpStream::connect(gateways[number % gateways.len()]).await else {
+                    continue;
+                };
                 let (near, far) = (near.into_split(), far.into_split());
                 for (from, to) in [(near.0, far.1), (far.0, near.1)] {
-                    tokio::spawn(forward(from, to, delay, number, is_frozen.clone(), Arc::clone(&record)));
+                    tokio::spawn(forward(
+                        from,
+                        to,
+                        delay,
+                        number,
+                        is_frozen.clone(),
+                        Arc::clone(&record),
+                    ));
                 }
             }
         });
-        Self { address, accepted, frozen, recorded }
+        Self {
+            address,
+            accepted,
+            frozen,
+            recorded,
+        }
     }
 
     pub(crate) fn accepted(&self) -> usize {
@@ -66,7 +85,9 @@ async fn forward(
     let mut buffer = vec![0; 256 * 1024];
     loop {
         let read = from.read(&mut buffer).await.unwrap_or(0);
-        interval_at(Instant::now() + delay, Duration::from_secs(1)).tick().await;
+        interval_at(Instant::now() + delay, Duration::from_secs(1))
+            .tick()
+            .await;
         drop(frozen.wait_for(|is_frozen| !is_frozen(number)).await.ok()?);
         if read == 0 {
             return Some(());

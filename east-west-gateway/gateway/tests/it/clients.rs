@@ -46,14 +46,30 @@ impl TestClient {
     }
 
     fn config(&self) -> Arc<ClientConfig> {
-        let server = ServerAuth::Bundles { bundles: self.bundles.clone(), authorize: Arc::new(AllowAll) };
-        let alpn = self.alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
+        let server = ServerAuth::Bundles {
+            bundles: self.bundles.clone(),
+            authorize: Arc::new(AllowAll),
+        };
+        let alpn = self
+            .alpn
+            .iter()
+            .map(|name| name.as_bytes().to_vec())
+            .collect();
         let identity = self.identity.clone().map(shared);
-        client_config(ClientTls { identity, server, alpn }).unwrap()
+        client_config(ClientTls {
+            identity,
+            server,
+            alpn,
+        })
+        .unwrap()
     }
 
     /// Connects to `to`. `name` is the SNI, or an IP address to send none.
-    pub(crate) async fn connect(&self, to: SocketAddr, name: &str) -> io::Result<TlsStream<RecordedStream>> {
+    pub(crate) async fn connect(
+        &self,
+        to: SocketAddr,
+        name: &str,
+    ) -> io::Result<TlsStream<RecordedStream>> {
         let stream = TcpStream::connect(to).await?;
         stream.set_nodelay(true)?;
         self.handshake(stream, name).await
@@ -65,28 +81,44 @@ impl TestClient {
         stream: TcpStream,
         name: &str,
     ) -> io::Result<TlsStream<RecordedStream>> {
-        let recorded = RecordedStream { inner: stream, write_size: self.write_size, received: Vec::new() };
+        let recorded = RecordedStream {
+            inner: stream,
+            write_size: self.write_size,
+            received: Vec::new(),
+        };
         let name = ServerName::try_from(name.to_owned()).unwrap();
         let connector = TlsConnector::from(self.config());
-        timeout(DEADLINE, connector.connect(name, recorded)).await.unwrap()
+        timeout(DEADLINE, connector.connect(name, recorded))
+            .await
+            .unwrap()
     }
 
     /// Connects, sends a request, and records everything that the client can observe.
     pub(crate) async fn observe(&self, to: SocketAddr, name: &str) -> Observation {
         let connector = TlsConnector::from(self.versioned_config());
         let stream = TcpStream::connect(to).await.unwrap();
-        let recorded = RecordedStream { inner: stream, write_size: self.write_size, received: Vec::new() };
+        let recorded = RecordedStream {
+            inner: stream,
+            write_size: self.write_size,
+            received: Vec::new(),
+        };
         let name = ServerName::try_from(name.to_owned()).unwrap();
-        let handshake = timeout(DEADLINE, connector.connect(name, recorded).into_fallible()).await.unwrap();
+        let handshake = timeout(DEADLINE, connector.connect(name, recorded).into_fallible())
+            .await
+            .unwrap();
         match handshake {
             Err((error, recorded)) => Observation::new(Err(error), Ok(vec![]), &recorded),
             Ok(mut tls) => {
                 // The gateway may have closed the connection already. Only the response matters.
-                let _disconnected =
-                    tls.write_all(b"GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").await;
+                let _disconnected = tls
+                    .write_all(b"GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n")
+                    .await;
                 let _disconnected = tls.flush().await;
                 let mut answer = Vec::new();
-                let read = timeout(DEADLINE, tls.read_to_end(&mut answer)).await.unwrap().map(|_| answer);
+                let read = timeout(DEADLINE, tls.read_to_end(&mut answer))
+                    .await
+                    .unwrap()
+                    .map(|_| answer);
                 Observation::new(Ok(()), read, tls.get_ref().0)
             }
         }
@@ -98,9 +130,16 @@ impl TestClient {
             return config;
         }
         // The same identity with a single TLS version.
-        let server = ServerAuth::Bundles { bundles: self.bundles.clone(), authorize: Arc::new(AllowAll) };
+        let server = ServerAuth::Bundles {
+            bundles: self.bundles.clone(),
+            authorize: Arc::new(AllowAll),
+        };
         let identity = self.identity.clone().map(shared);
-        let tls = ClientTls { identity, server, alpn: vec![] };
+        let tls = ClientTls {
+            identity,
+            server,
+            alpn: vec![],
+        };
         let mut single_version = config_for_versions(&self.versions, tls);
         single_version.alpn_protocols = config.alpn_protocols.clone();
         Arc::new(single_version)
@@ -163,7 +202,9 @@ mod accept_all {
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            federation_trust::provider().signature_verification_algorithms.supported_schemes()
+            federation_trust::provider()
+                .signature_verification_algorithms
+                .supported_schemes()
         }
     }
 }
@@ -178,9 +219,17 @@ pub(crate) struct Observation {
 }
 
 impl Observation {
-    fn new(handshake: io::Result<()>, read: io::Result<Vec<u8>>, recorded: &RecordedStream) -> Self {
+    fn new(
+        handshake: io::Result<()>,
+        read: io::Result<Vec<u8>>,
+        recorded: &RecordedStream,
+    ) -> Self {
         let text = |error: io::Error| error.to_string();
-        Self { handshake: handshake.map_err(text), read: read.map_err(text), records: recorded.records() }
+        Self {
+            handshake: handshake.map_err(text),
+            read: read.map_err(text),
+            records: recorded.records(),
+        }
     }
 
     /// The error of the first failed step.
@@ -206,7 +255,9 @@ impl RecordedStream {
         let mut rest = &self.received[..];
         while let [kind, _, _, high, low, after @ ..] = rest {
             kinds.push(*kind);
-            rest = after.get(usize::from(u16::from_be_bytes([*high, *low]))..).unwrap_or_default();
+            rest = after
+                .get(usize::from(u16::from_be_bytes([*high, *low]))..)
+                .unwrap_or_default();
         }
         kinds
     }
@@ -226,7 +277,11 @@ impl AsyncRead for RecordedStream {
 }
 
 impl AsyncWrite for RecordedStream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let part = buf.len().min(self.write_size);
         Pin::new(&mut self.inner).poll_write(cx, &buf[..part])
     }
@@ -246,7 +301,9 @@ pub(crate) async fn send_raw(to: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     stream.write_all(bytes).await.unwrap();
     let mut answer = Vec::new();
     // A reset counts as an empty response.
-    let _reset = timeout(DEADLINE, stream.read_to_end(&mut answer)).await.unwrap();
+    let _reset = timeout(DEADLINE, stream.read_to_end(&mut answer))
+        .await
+        .unwrap();
     answer
 }
 
@@ -259,7 +316,9 @@ pub(crate) async fn exchange(
     stream.write_all(text.as_bytes()).await?;
     stream.flush().await?;
     let mut answer = String::new();
-    timeout(DEADLINE, stream.read_to_string(&mut answer)).await.unwrap()?;
+    timeout(DEADLINE, stream.read_to_string(&mut answer))
+        .await
+        .unwrap()?;
     stream.shutdown().await?;
     Ok(answer)
 }
@@ -272,6 +331,8 @@ pub(crate) async fn send_and_read(
     stream.write_all(text.as_bytes()).await?;
     stream.shutdown().await?;
     let mut answer = String::new();
-    timeout(DEADLINE, stream.read_to_string(&mut answer)).await.unwrap()?;
+    timeout(DEADLINE, stream.read_to_string(&mut answer))
+        .await
+        .unwrap()?;
     Ok(answer)
 }

@@ -12,7 +12,9 @@ use tokio::time::timeout;
 
 use crate::drains::drain;
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{DEADLINE, TestGateway, TestPki, local, outbound, port, route, through_gateway, vip};
+use crate::fixture::{
+    DEADLINE, TestGateway, TestPki, local, outbound, port, route, through_gateway, vip,
+};
 
 /// The greatest datagram of IPv4.
 const GREATEST: usize = 65_507;
@@ -32,10 +34,16 @@ impl Endpoint {
             loop {
                 let (length, sender) = socket.recv_from(&mut buffer).await.unwrap();
                 let answer = [&sender.port().to_be_bytes(), &buffer[..length]].concat();
-                socket.send_to(&answer[..answer.len().min(GREATEST)], sender).await.unwrap();
+                socket
+                    .send_to(&answer[..answer.len().min(GREATEST)], sender)
+                    .await
+                    .unwrap();
             }
         });
-        Self { address, _serving: serving }
+        Self {
+            address,
+            _serving: serving,
+        }
     }
 }
 
@@ -53,9 +61,15 @@ impl Client {
     async fn call(&self, datagram: &[u8]) -> u16 {
         let mut buffer = vec![0; GREATEST];
         self.0.send(datagram).await.unwrap();
-        timeout(DEADLINE, self.0.recv(&mut buffer)).await.expect("no answer").unwrap();
+        timeout(DEADLINE, self.0.recv(&mut buffer))
+            .await
+            .expect("no answer")
+            .unwrap();
         let sent = datagram.len().min(GREATEST - 2);
-        assert!(buffer[2..2 + sent] == datagram[..sent], "a datagram of {sent} bytes was changed");
+        assert!(
+            buffer[2..2 + sent] == datagram[..sent],
+            "a datagram of {sent} bytes was changed"
+        );
         u16::from_be_bytes([buffer[0], buffer[1]])
     }
 
@@ -63,7 +77,9 @@ impl Client {
     async fn call_until_answered(&self) {
         let is_answered = async || {
             self.0.send(b"hello").await.unwrap();
-            timeout(Duration::from_millis(300), self.0.recv(&mut [0; 9])).await.is_ok()
+            timeout(Duration::from_millis(300), self.0.recv(&mut [0; 9]))
+                .await
+                .is_ok()
         };
         eventually(DEADLINE, is_answered).await.unwrap();
     }
@@ -81,12 +97,18 @@ async fn start(pki: &TestPki, config: &GatewayConfig, limits: Limits) -> Running
     let gateway = TestGateway::start_with(&agent.address, directory.path(), limits).await;
     gateway.ready().await;
     gateway.wait_applied("v1").await;
-    Running { gateway, agent, _directory: directory }
+    Running {
+        gateway,
+        agent,
+        _directory: directory,
+    }
 }
 
 fn exporting(pki: &TestPki, cluster: &str, endpoints: &[SocketAddr]) -> GatewayConfig {
     let mut config = pki.config(cluster);
-    config.udp_ingress.insert(port("demo/game", 7_000), route(&["*"], false, endpoints));
+    config
+        .udp_ingress
+        .insert(port("demo/game", 7_000), route(&["*"], false, endpoints));
     config
 }
 
@@ -94,27 +116,59 @@ fn exporting(pki: &TestPki, cluster: &str, endpoints: &[SocketAddr]) -> GatewayC
 async fn datagrams_reach_another_cluster_whole_and_in_sessions() {
     let pki = TestPki::new();
     let (one, two) = (Endpoint::start().await, Endpoint::start().await);
-    let west = start(&pki, &exporting(&pki, "west", &[one.address]), Limits::default()).await;
-    let south = start(&pki, &exporting(&pki, "south", &[two.address]), Limits::default()).await;
+    let west = start(
+        &pki,
+        &exporting(&pki, "west", &[one.address]),
+        Limits::default(),
+    )
+    .await;
+    let south = start(
+        &pki,
+        &exporting(&pki, "south", &[two.address]),
+        Limits::default(),
+    )
+    .await;
     let vip = vip();
     let target = |running: &Running, cluster| {
-        vec![through_gateway(running.gateway.addresses.ingress, cluster, &port("demo/game", 7_000))]
+        vec![through_gateway(
+            running.gateway.addresses.ingress,
+            cluster,
+            &port("demo/game", 7_000),
+        )]
     };
     let mut config = pki.config("east");
     let groups = vec![target(&west, "west"), target(&south, "south")];
-    config.udp_egress.insert(port("demo/game", 7_000), outbound(vip, groups));
-    let limits = Limits { udp_idle_seconds: 5, ..Limits::default() };
+    config
+        .udp_egress
+        .insert(port("demo/game", 7_000), outbound(vip, groups));
+    let limits = Limits {
+        udp_idle_seconds: 5,
+        ..Limits::default()
+    };
     let east = start(&pki, &config, limits).await;
 
-    let (client, other) = (Client::connect((vip, 7_000)).await, Client::connect((vip, 7_000)).await);
+    let (client, other) = (
+        Client::connect((vip, 7_000)).await,
+        Client::connect((vip, 7_000)).await,
+    );
     let session = client.call(b"first").await;
     for size in [0, 1, 1_200, 9_000, GREATEST] {
-        assert_eq!(client.call(&vec![7; size]).await, session, "the session changed");
+        assert_eq!(
+            client.call(&vec![7; size]).await,
+            session,
+            "the session changed"
+        );
     }
-    assert_ne!(other.call(b"other").await, session, "two clients share a session");
+    assert_ne!(
+        other.call(b"other").await,
+        session,
+        "two clients share a session"
+    );
     let sessions = "isthmus_gateway_connections_active{direction=\"egress\"}";
     east.gateway.wait_for_metric(&format!("{sessions} 0")).await;
-    east.gateway.wait_for_metric("isthmus_gateway_ended_total{reason=\"idle\"} 2").await;
+    east.gateway
+        .wait_for_metric("isthmus_gateway_ended_total{reason=\"idle\"} 2")
+        .await;
 
     // The endpoint is no longer ready. Another cluster takes over, also for a client that never pauses.
     client.call(b"again").await;
@@ -143,18 +197,35 @@ async fn datagrams_reach_another_cluster_whole_and_in_sessions() {
 async fn endpoints_that_refuse_datagrams_are_avoided() {
     let pki = TestPki::new();
     let endpoint = Endpoint::start().await;
-    let closed = UdpSocket::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    let west = start(&pki, &exporting(&pki, "west", &[closed, endpoint.address]), Limits::default()).await;
+    let closed = UdpSocket::bind("127.0.0.1:0")
+        .await
+        .unwrap()
+        .local_addr()
+        .unwrap();
+    let west = start(
+        &pki,
+        &exporting(&pki, "west", &[closed, endpoint.address]),
+        Limits::default(),
+    )
+    .await;
     let [remote, own] = [vip(), vip()];
     let (game, dns) = (port("demo/game", 7_000), port("demo/dns", 7_000));
     let target = through_gateway(west.gateway.addresses.ingress, "west", &game);
     let mut config = pki.config("east");
-    config.udp_egress.insert(game, outbound(remote, vec![vec![target]]));
-    config.udp_egress.insert(dns, outbound(own, vec![vec![local(closed), local(endpoint.address)]]));
+    config
+        .udp_egress
+        .insert(game, outbound(remote, vec![vec![target]]));
+    config.udp_egress.insert(
+        dns,
+        outbound(own, vec![vec![local(closed), local(endpoint.address)]]),
+    );
     let _east = start(&pki, &config, Limits::default()).await;
     // Half of them would always get the closed port.
     for service in [remote, own].repeat(8) {
-        Client::connect((service, 7_000)).await.call_until_answered().await;
+        Client::connect((service, 7_000))
+            .await
+            .call_until_answered()
+            .await;
     }
 }
 
@@ -163,11 +234,25 @@ async fn clients_with_one_query_do_not_use_up_the_sessions() {
     let pki = TestPki::new();
     let (endpoint, vip) = (Endpoint::start().await, vip());
     let mut config = pki.config("east");
-    config.udp_egress.insert(port("demo/dns", 5_300), outbound(vip, vec![vec![local(endpoint.address)]]));
+    config.udp_egress.insert(
+        port("demo/dns", 5_300),
+        outbound(vip, vec![vec![local(endpoint.address)]]),
+    );
     // Idle sessions stay for a minute otherwise.
-    let _east = start(&pki, &config, Limits { max_connections: 4, ..Limits::default() }).await;
+    let _east = start(
+        &pki,
+        &config,
+        Limits {
+            max_connections: 4,
+            ..Limits::default()
+        },
+    )
+    .await;
     for _ in 0..6 {
-        Client::connect((vip, 5_300)).await.call_until_answered().await;
+        Client::connect((vip, 5_300))
+            .await
+            .call_until_answered()
+            .await;
     }
 }
 
@@ -176,20 +261,31 @@ async fn datagrams_of_local_clients_need_no_gateway() {
     let pki = TestPki::new();
     let (endpoint, vip) = (Endpoint::start().await, vip());
     let mut config = pki.config("east");
-    config.udp_egress.insert(port("demo/dns", 5_300), outbound(vip, vec![vec![local(endpoint.address)]]));
+    config.udp_egress.insert(
+        port("demo/dns", 5_300),
+        outbound(vip, vec![vec![local(endpoint.address)]]),
+    );
     // The same number can be a TCP port.
-    config.egress.insert(port("demo/dns", 5_300), outbound(vip, vec![]));
+    config
+        .egress
+        .insert(port("demo/dns", 5_300), outbound(vip, vec![]));
     let east = start(&pki, &config, Limits::default()).await;
     Client::connect((vip, 5_300)).await.call(b"query").await;
     let page = east.gateway.page("/status").await;
-    assert!(page.contains("\"protocol\":\"UDP\"") && page.contains("\"protocol\":\"TCP\""), "{page}");
+    assert!(
+        page.contains("\"protocol\":\"UDP\"") && page.contains("\"protocol\":\"TCP\""),
+        "{page}"
+    );
 
     config.udp_egress.clear();
     east.agent.send_config("v2", &config);
     east.gateway.wait_applied("v2").await;
     let client = Client::connect((vip, 5_300)).await;
     client.0.send(b"query").await.unwrap();
-    timeout(DEADLINE, client.0.recv(&mut [0; 9])).await.unwrap().expect_err("the port is still open");
+    timeout(DEADLINE, client.0.recv(&mut [0; 9]))
+        .await
+        .unwrap()
+        .expect_err("the port is still open");
 }
 
 #[tokio::test]
@@ -197,41 +293,72 @@ async fn only_allowed_clusters_send_datagrams() {
     let pki = TestPki::new();
     let endpoint = Endpoint::start().await;
     let mut config = pki.config("west");
-    config.udp_ingress.insert(port("demo/game", 7_000), route(&["south"], false, &[endpoint.address]));
+    config.udp_ingress.insert(
+        port("demo/game", 7_000),
+        route(&["south"], false, &[endpoint.address]),
+    );
     // Access to the TCP port with the same number means nothing.
-    config.ingress.insert(port("demo/game", 7_000), route(&["*"], false, &[endpoint.address]));
+    config.ingress.insert(
+        port("demo/game", 7_000),
+        route(&["*"], false, &[endpoint.address]),
+    );
     let west = start(&pki, &config, Limits::default()).await;
     let (vip, name) = (vip(), port("demo/game", 7_000));
     let mut config = pki.config("east");
     let target = through_gateway(west.gateway.addresses.ingress, "west", &name);
-    config.udp_egress.insert(name, outbound(vip, vec![vec![target]]));
+    config
+        .udp_egress
+        .insert(name, outbound(vip, vec![vec![target]]));
     let east = start(&pki, &config, Limits::default()).await;
-    Client::connect((vip, 7_000)).await.0.send(b"hello").await.unwrap();
-    west.gateway.wait_for_metric("isthmus_gateway_refused_total{reason=\"not_exported_to_caller\"} 1").await;
-    east.gateway.wait_for_metric("isthmus_gateway_refused_total{reason=\"unreachable\"} 1").await;
+    Client::connect((vip, 7_000))
+        .await
+        .0
+        .send(b"hello")
+        .await
+        .unwrap();
+    west.gateway
+        .wait_for_metric("isthmus_gateway_refused_total{reason=\"not_exported_to_caller\"} 1")
+        .await;
+    east.gateway
+        .wait_for_metric("isthmus_gateway_refused_total{reason=\"unreachable\"} 1")
+        .await;
 }
 
 #[tokio::test]
 async fn drain_keeps_flows_to_local_endpoints_until_it_closes_them() {
     for scope in ["*", "demo/game", "zone=a"] {
-        let (pki, endpoint, game) = (TestPki::new(), Endpoint::start().await, port("demo/game", 7_000));
+        let (pki, endpoint, game) = (
+            TestPki::new(),
+            Endpoint::start().await,
+            port("demo/game", 7_000),
+        );
         let [of_east, of_west] = [vip(), vip()];
         let mut config = exporting(&pki, "east", &[endpoint.address]);
-        config.udp_egress.insert(game.clone(), outbound(of_east, vec![vec![local(endpoint.address)]]));
+        config.udp_egress.insert(
+            game.clone(),
+            outbound(of_east, vec![vec![local(endpoint.address)]]),
+        );
         let east = start(&pki, &config, Limits::default()).await;
         let mut importing = pki.config("west");
         let target = through_gateway(east.gateway.addresses.ingress, "east", &game);
-        importing.udp_egress.insert(game.clone(), outbound(of_west, vec![vec![target]]));
+        importing
+            .udp_egress
+            .insert(game.clone(), outbound(of_west, vec![vec![target]]));
         // The drain of a client's cluster does not concern its flows to other clusters.
         let west = start(&pki, &importing, Limits::default()).await;
-        let clients = [Client::connect((of_east, 7_000)).await, Client::connect((of_west, 7_000)).await];
+        let clients = [
+            Client::connect((of_east, 7_000)).await,
+            Client::connect((of_west, 7_000)).await,
+        ];
         let flows = async || [clients[0].call(b"x").await, clients[1].call(b"x").await];
         let before = flows().await;
         drain(&mut importing, scope, true);
         west.agent.send_config("v2", &importing);
         west.agent.wait_for_drained(&[(scope, 0)]).await;
 
-        config.udp_egress.insert(game.clone(), outbound(of_east, vec![]));
+        config
+            .udp_egress
+            .insert(game.clone(), outbound(of_east, vec![]));
         if scope == "zone=a" {
             config.udp_ingress.insert(game, route(&["*"], false, &[]));
             config.withheld_endpoints.insert(endpoint.address.ip());
@@ -243,6 +370,8 @@ async fn drain_keeps_flows_to_local_endpoints_until_it_closes_them() {
 
         drain(&mut config, scope, true);
         east.agent.send_config("v3", &config);
-        east.gateway.wait_for_metric("isthmus_gateway_ended_total{reason=\"drained\"} 2").await;
+        east.gateway
+            .wait_for_metric("isthmus_gateway_ended_total{reason=\"drained\"} 2")
+            .await;
     }
 }

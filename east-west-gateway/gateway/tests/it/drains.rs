@@ -27,8 +27,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 
 /// Adds a completed drain. The only endpoint of a zone is 127.0.0.1.
 pub(crate) fn drain(config: &mut GatewayConfig, scope: &str, closes: bool) {
-    let endpoints = scope.starts_with("zone=").then(|| parse("127.0.0.1")).into_iter().collect();
-    config.drains.insert(parse(scope), CompletedDrain { closes, endpoints });
+    let endpoints = scope
+        .starts_with("zone=")
+        .then(|| parse("127.0.0.1"))
+        .into_iter()
+        .collect();
+    config
+        .drains
+        .insert(parse(scope), CompletedDrain { closes, endpoints });
 }
 
 /// How a connection reaches an endpoint of east.
@@ -41,8 +47,13 @@ enum Kind {
     LocalClient,
 }
 
-const KINDS: [Kind; 5] =
-    [Kind::Terminated, Kind::Session, Kind::ForwardedBySni, Kind::Hbone, Kind::LocalClient];
+const KINDS: [Kind; 5] = [
+    Kind::Terminated,
+    Kind::Session,
+    Kind::ForwardedBySni,
+    Kind::Hbone,
+    Kind::LocalClient,
+];
 
 /// East exports `demo/echo` in zone a, and `demo/other` in another zone. West imports `demo/echo`.
 struct Clusters {
@@ -74,25 +85,48 @@ fn import_address(config: &GatewayConfig, port: &ServicePortId) -> SocketAddr {
 impl Clusters {
     async fn start() -> Self {
         let pki = TestPki::new();
-        let sidecar =
-            backends::tls_echo(pki.identity("spiffe://east.lab/ns/demo/sa/echo"), pki.shared_bundles());
-        let (sidecar, plain, elsewhere) =
-            (sidecar.await, backends::echo().await, backends::echo_at("127.0.0.2").await);
+        let sidecar = backends::tls_echo(
+            pki.identity("spiffe://east.lab/ns/demo/sa/echo"),
+            pki.shared_bundles(),
+        );
+        let (sidecar, plain, elsewhere) = (
+            sidecar.await,
+            backends::echo().await,
+            backends::echo_at("127.0.0.2").await,
+        );
         let mut config = pki.config("east");
-        config.ingress.insert(echo_with_sidecar(), route(&["*"], true, &[sidecar.address]));
+        config
+            .ingress
+            .insert(echo_with_sidecar(), route(&["*"], true, &[sidecar.address]));
         for (port, backend) in [(echo(), &plain), (other(), &elsewhere)] {
-            config.ingress.insert(port.clone(), route(&["*"], false, &[backend.address]));
-            config.egress.insert(port, outbound(vip(), vec![vec![local(backend.address)]]));
+            config
+                .ingress
+                .insert(port.clone(), route(&["*"], false, &[backend.address]));
+            config
+                .egress
+                .insert(port, outbound(vip(), vec![vec![local(backend.address)]]));
         }
         let hbone_listen = Some(parse("127.0.0.1:0"));
-        let east = start(&pki, &config, |settings| Config { hbone_listen, ..settings }).await;
+        let east = start(&pki, &config, |settings| Config {
+            hbone_listen,
+            ..settings
+        })
+        .await;
         let (mut west_config, gateway) = (pki.config("west"), east.gateway.addresses.ingress);
         west_config.peers.insert(parse("east"), [gateway].into());
-        west_config
-            .egress
-            .insert(echo(), outbound(vip(), vec![vec![through_gateway(gateway, "east", &echo())]]));
+        west_config.egress.insert(
+            echo(),
+            outbound(vip(), vec![vec![through_gateway(gateway, "east", &echo())]]),
+        );
         let west = start(&pki, &west_config, |settings| settings).await;
-        Self { pki, east, west, config, west_config, _backends: [sidecar, plain, elsewhere] }
+        Self {
+            pki,
+            east,
+            west,
+            config,
+            west_config,
+            _backends: [sidecar, plain, elsewhere],
+        }
     }
 
     async fn change(&mut self, version: &str, change: impl FnOnce(&mut GatewayConfig)) {
@@ -103,16 +137,34 @@ impl Clusters {
 
     async fn connect_tls(&self, port: &ServicePortId) -> Box<dyn Stream> {
         let client = TestClient::new(&self.pki, CLIENT);
-        Box::new(client.connect(self.east.gateway.addresses.ingress, &port.sni()).await.unwrap())
+        Box::new(
+            client
+                .connect(self.east.gateway.addresses.ingress, &port.sni())
+                .await
+                .unwrap(),
+        )
     }
 
     async fn connect_hbone(&self) -> Box<dyn Stream> {
-        let client = TestClient { alpn: vec!["h2"], ..TestClient::new(&self.pki, CLIENT) };
-        let stream = client.connect(self.east.gateway.addresses.hbone.unwrap(), "127.0.0.1").await.unwrap();
+        let client = TestClient {
+            alpn: vec!["h2"],
+            ..TestClient::new(&self.pki, CLIENT)
+        };
+        let stream = client
+            .connect(self.east.gateway.addresses.hbone.unwrap(), "127.0.0.1")
+            .await
+            .unwrap();
         let (requests, connection) = h2::client::handshake(stream).await.unwrap();
         tokio::spawn(connection);
-        let request = Request::connect(format!("echo.demo.svc.clusterset.local:{PORT}")).body(()).unwrap();
-        let (response, send) = requests.ready().await.unwrap().send_request(request, false).unwrap();
+        let request = Request::connect(format!("echo.demo.svc.clusterset.local:{PORT}"))
+            .body(())
+            .unwrap();
+        let (response, send) = requests
+            .ready()
+            .await
+            .unwrap()
+            .send_request(request, false)
+            .unwrap();
         Box::new(TunnelStream::new(send, response.await.unwrap().into_body()))
     }
 
@@ -151,7 +203,10 @@ async fn drain_counts_each_kind_of_connection_and_resets_it_only_on_request() {
         let mut all = clusters.connect_all().await;
         let mut others = [
             (Kind::Terminated, clusters.connect_tls(&other()).await),
-            (Kind::LocalClient, connect(import_address(&clusters.config, &other())).await),
+            (
+                Kind::LocalClient,
+                connect(import_address(&clusters.config, &other())).await,
+            ),
         ];
         assert_open(&mut others).await;
         let withdraw_endpoints = |config: &mut GatewayConfig| {
@@ -163,11 +218,17 @@ async fn drain_counts_each_kind_of_connection_and_resets_it_only_on_request() {
         };
         clusters.change("v2", withdraw_endpoints).await;
         let open = if covers_other { 7 } else { 5 };
-        let first = clusters.east.agent.report(|report| report.version == "v2").await;
+        let first = clusters
+            .east
+            .agent
+            .report(|report| report.version == "v2")
+            .await;
         assert_eq!(first.drained_connections[0].open, open, "{scope}");
         assert_open(&mut all).await;
 
-        clusters.change("v3", |config| drain(config, scope, true)).await;
+        clusters
+            .change("v3", |config| drain(config, scope, true))
+            .await;
         for (kind, mut stream) in all {
             let end = timeout(DEADLINE, stream.read(&mut [0])).await.unwrap();
             assert_eq!(
@@ -183,7 +244,9 @@ async fn drain_counts_each_kind_of_connection_and_resets_it_only_on_request() {
         clusters
             .east
             .gateway
-            .wait_for_metric(&format!("isthmus_gateway_ended_total{{reason=\"drained\"}} {open}"))
+            .wait_for_metric(&format!(
+                "isthmus_gateway_ended_total{{reason=\"drained\"}} {open}"
+            ))
             .await;
     }
 }
@@ -191,18 +254,36 @@ async fn drain_counts_each_kind_of_connection_and_resets_it_only_on_request() {
 #[tokio::test]
 async fn connections_after_the_closing_are_served_and_counted_until_the_next_drain() {
     let mut clusters = Clusters::start().await;
-    clusters.change("v2", |config| drain(config, "*", true)).await;
+    clusters
+        .change("v2", |config| drain(config, "*", true))
+        .await;
     let mut all = clusters.connect_all().await;
-    clusters.change("v3", |config| drain(config, "demo/other", true)).await;
+    clusters
+        .change("v3", |config| drain(config, "demo/other", true))
+        .await;
     assert_open(&mut all).await;
-    clusters.east.agent.wait_for_drained(&[("*", 5), ("demo/other", 0)]).await;
+    clusters
+        .east
+        .agent
+        .wait_for_drained(&[("*", 5), ("demo/other", 0)])
+        .await;
     all.pop();
-    clusters.east.agent.wait_for_drained(&[("*", 4), ("demo/other", 0)]).await;
+    clusters
+        .east
+        .agent
+        .wait_for_drained(&[("*", 4), ("demo/other", 0)])
+        .await;
 
     clusters.change("v4", |config| config.drains.clear()).await;
     clusters.east.agent.wait_for_drained(&[]).await;
-    clusters.change("v5", |config| drain(config, "*", true)).await;
-    clusters.east.gateway.wait_for_metric("isthmus_gateway_ended_total{reason=\"drained\"} 4").await;
+    clusters
+        .change("v5", |config| drain(config, "*", true))
+        .await;
+    clusters
+        .east
+        .gateway
+        .wait_for_metric("isthmus_gateway_ended_total{reason=\"drained\"} 4")
+        .await;
 }
 
 #[tokio::test]
@@ -214,9 +295,20 @@ async fn drain_ignores_connections_of_local_clients_to_other_clusters() {
         for scope in ["*", "demo/echo", "zone=a"] {
             drain(&mut clusters.west_config, scope, closes);
         }
-        clusters.west.agent.send_config(&closes.to_string(), &clusters.west_config);
-        clusters.west.gateway.wait_applied(&closes.to_string()).await;
-        clusters.west.agent.wait_for_drained(&[("*", 0), ("demo/echo", 0), ("zone=a", 0)]).await;
+        clusters
+            .west
+            .agent
+            .send_config(&closes.to_string(), &clusters.west_config);
+        clusters
+            .west
+            .gateway
+            .wait_applied(&closes.to_string())
+            .await;
+        clusters
+            .west
+            .agent
+            .wait_for_drained(&[("*", 0), ("demo/echo", 0), ("zone=a", 0)])
+            .await;
     }
     assert_open(&mut all).await;
 }

@@ -9,7 +9,9 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::backends;
 use crate::clients::send_and_read;
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{DEADLINE, TestGateway, TestPki, local, outbound, port, route, through_gateway, vip};
+use crate::fixture::{
+    DEADLINE, TestGateway, TestPki, local, outbound, port, route, through_gateway, vip,
+};
 
 /// The gateway of cluster west, which exports `demo/echo:80`.
 struct West {
@@ -20,12 +22,19 @@ struct West {
 
 async fn west(pki: &TestPki, scope: &[&str], backend: &backends::Backend) -> West {
     let mut config = pki.config("west");
-    config.ingress.insert(port("demo/echo", 80), route(scope, false, &[backend.address]));
+    config.ingress.insert(
+        port("demo/echo", 80),
+        route(scope, false, &[backend.address]),
+    );
     let agent = FakeAgent::start(pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
     gateway.ready().await;
-    West { agent, gateway, _directory: directory }
+    West {
+        agent,
+        gateway,
+        _directory: directory,
+    }
 }
 
 #[tokio::test]
@@ -38,7 +47,9 @@ async fn http_client_reaches_service_in_other_cluster() {
     let target = through_gateway(west.gateway.addresses.ingress, "west", &echo);
     let imported = port("demo/echo", 18_080);
     let mut config = pki.config("east");
-    config.egress.insert(imported.clone(), outbound(vip, vec![vec![target]]));
+    config
+        .egress
+        .insert(imported.clone(), outbound(vip, vec![vec![target]]));
     let agent = FakeAgent::start(&pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
@@ -46,13 +57,26 @@ async fn http_client_reaches_service_in_other_cluster() {
     gateway.wait_applied("v1").await;
 
     let url = format!("http://{vip}:18080/over/the/strait");
-    let answer = reqwest::Client::new().post(&url).body("body").send().await.unwrap();
-    assert_eq!(answer.text().await.unwrap(), "west received /over/the/strait and 4 bytes");
+    let answer = reqwest::Client::new()
+        .post(&url)
+        .body("body")
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(
+        answer.text().await.unwrap(),
+        "west received /over/the/strait and 4 bytes"
+    );
     gateway
-        .wait_for_metric("isthmus_gateway_connections_total{direction=\"egress\",mode=\"originate\"} 1")
+        .wait_for_metric(
+            "isthmus_gateway_connections_total{direction=\"egress\",mode=\"originate\"} 1",
+        )
         .await;
     let report = agent.report(|report| report.version == "v1").await;
-    assert_eq!((report.gateway.as_str(), report.problems.len()), ("gw-1", 0));
+    assert_eq!(
+        (report.gateway.as_str(), report.problems.len()),
+        ("gw-1", 0)
+    );
 
     let status: serde_json::Value = serde_json::from_str(&gateway.page("/status").await).unwrap();
     assert_eq!(status["version"], "v1");
@@ -60,20 +84,34 @@ async fn http_client_reaches_service_in_other_cluster() {
     assert_eq!(status["egress"][0]["service"], "demo/echo");
     assert_eq!(status["egress"][0]["state"], "listening");
     assert_eq!(status["agent"]["connected"], true);
-    assert_eq!(status["identity"]["id"], "spiffe://east.lab/isthmus/gateway");
+    assert_eq!(
+        status["identity"]["id"],
+        "spiffe://east.lab/isthmus/gateway"
+    );
 
     // Both gateways continue without their agents.
     west.agent.kill().await;
     agent.kill().await;
-    let again = reqwest::Client::new().post(&url).body("").send().await.unwrap();
-    assert_eq!(again.text().await.unwrap(), "west received /over/the/strait and 0 bytes");
+    let again = reqwest::Client::new()
+        .post(&url)
+        .body("")
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(
+        again.text().await.unwrap(),
+        "west received /over/the/strait and 0 bytes"
+    );
     gateway.stop(Duration::from_secs(5)).await;
 }
 
 #[tokio::test]
 async fn first_group_is_used_while_reachable() {
     let pki = TestPki::new();
-    let (here, there) = (backends::after_end("here").await, backends::after_end("there").await);
+    let (here, there) = (
+        backends::after_end("here").await,
+        backends::after_end("there").await,
+    );
     let west = west(&pki, &["*"], &there).await;
     let (echo, vip) = (port("demo/echo", 80), vip());
     let imported = port("demo/echo", 18_081);
@@ -99,9 +137,13 @@ async fn first_group_is_used_while_reachable() {
     for _ in 0..3 {
         assert_eq!(call().await, "there:x");
     }
-    gateway.wait_for_metric("isthmus_gateway_connections_total{direction=\"egress\",mode=\"plain\"} 3").await;
     gateway
-        .wait_for_metric("isthmus_gateway_connections_total{direction=\"egress\",mode=\"originate\"} 3")
+        .wait_for_metric("isthmus_gateway_connections_total{direction=\"egress\",mode=\"plain\"} 3")
+        .await;
+    gateway
+        .wait_for_metric(
+            "isthmus_gateway_connections_total{direction=\"egress\",mode=\"originate\"} 3",
+        )
         .await;
 }
 
@@ -114,7 +156,10 @@ async fn target_with_unexpected_identity_is_not_used() {
     let mut config = pki.config("east");
     // The target claims to be in south, but its certificate belongs to west.
     let wrong_cluster = through_gateway(west.gateway.addresses.ingress, "south", &echo);
-    config.egress.insert(port("demo/echo", 18_082), outbound(vip, vec![vec![wrong_cluster]]));
+    config.egress.insert(
+        port("demo/echo", 18_082),
+        outbound(vip, vec![vec![wrong_cluster]]),
+    );
     let agent = FakeAgent::start(&pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
@@ -124,7 +169,9 @@ async fn target_with_unexpected_identity_is_not_used() {
     let mut stream = TcpStream::connect((vip, 18_082)).await.unwrap();
     let reset = send_and_read(&mut stream, "x").await;
     assert!(reset.is_err(), "{reset:?}");
-    gateway.wait_for_metric("isthmus_gateway_refused_total{reason=\"unreachable\"} 1").await;
+    gateway
+        .wait_for_metric("isthmus_gateway_refused_total{reason=\"unreachable\"} 1")
+        .await;
 }
 
 #[tokio::test]
@@ -136,8 +183,10 @@ async fn listeners_and_connections_follow_imports() {
     let target = through_gateway(west.gateway.addresses.ingress, "west", &echo);
     let (one, two) = (port("demo/one", 18_083), port("demo/two", 18_083));
     let mut both = pki.config("east");
-    both.egress.insert(one.clone(), outbound(first, vec![vec![target.clone()]]));
-    both.egress.insert(two.clone(), outbound(second, vec![vec![target]]));
+    both.egress
+        .insert(one.clone(), outbound(first, vec![vec![target.clone()]]));
+    both.egress
+        .insert(two.clone(), outbound(second, vec![vec![target]]));
     let agent = FakeAgent::start(&pki, "v1", &both).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
@@ -154,17 +203,28 @@ async fn listeners_and_connections_follow_imports() {
     let mut only_one = both.clone();
     only_one.egress.remove(&two);
     agent.send_config("v2", &only_one);
-    let outcome = tokio::time::timeout(DEADLINE, closed.read_exact(&mut answer)).await.unwrap();
+    let outcome = tokio::time::timeout(DEADLINE, closed.read_exact(&mut answer))
+        .await
+        .unwrap();
     assert!(outcome.is_err());
     gateway.wait_applied("v2").await;
-    assert!(TcpStream::connect((second, 18_083)).await.is_err(), "the listener is still open");
+    assert!(
+        TcpStream::connect((second, 18_083)).await.is_err(),
+        "the listener is still open"
+    );
     open.write_all(b"ping").await.unwrap();
     open.read_exact(&mut answer).await.unwrap();
 
     // The address can be reassigned to another service.
     let mut swapped = pki.config("east");
     let port_of_two = both.egress[&two].clone();
-    swapped.egress.insert(two, agent_data_plane::EgressListener { vip: vec![first], ..port_of_two });
+    swapped.egress.insert(
+        two,
+        agent_data_plane::EgressListener {
+            vip: vec![first],
+            ..port_of_two
+        },
+    );
     agent.send_config("v3", &swapped);
     gateway.wait_applied("v3").await;
     let mut again = TcpStream::connect((first, 18_083)).await.unwrap();
@@ -173,11 +233,21 @@ async fn listeners_and_connections_follow_imports() {
 
     // Removing trust in west closes the connections to it.
     let mut withdrawn = swapped.clone();
-    withdrawn.trust.bundles.get_mut(&"west.lab".parse().unwrap()).unwrap().authorities.clear();
+    withdrawn
+        .trust
+        .bundles
+        .get_mut(&"west.lab".parse().unwrap())
+        .unwrap()
+        .authorities
+        .clear();
     agent.send_config("v4", &withdrawn);
-    let outcome = tokio::time::timeout(DEADLINE, again.read_exact(&mut answer)).await.unwrap();
+    let outcome = tokio::time::timeout(DEADLINE, again.read_exact(&mut answer))
+        .await
+        .unwrap();
     assert!(outcome.is_err());
-    gateway.wait_for_metric("isthmus_gateway_ended_total{reason=\"trust_withdrawn\"} 1").await;
+    gateway
+        .wait_for_metric("isthmus_gateway_ended_total{reason=\"trust_withdrawn\"} 1")
+        .await;
 }
 
 #[tokio::test]
@@ -187,22 +257,35 @@ async fn address_in_use_is_reported_and_retried() {
     let (in_use, free) = (vip(), vip());
     let other_listener = TcpListener::bind((in_use, 18_084)).await.unwrap();
     let mut config = pki.config("east");
-    config.egress.insert(port("demo/taken", 18_084), outbound(in_use, vec![vec![local(backend.address)]]));
-    config.egress.insert(port("demo/free", 18_084), outbound(free, vec![vec![local(backend.address)]]));
+    config.egress.insert(
+        port("demo/taken", 18_084),
+        outbound(in_use, vec![vec![local(backend.address)]]),
+    );
+    config.egress.insert(
+        port("demo/free", 18_084),
+        outbound(free, vec![vec![local(backend.address)]]),
+    );
     let agent = FakeAgent::start(&pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
     gateway.ready().await;
 
-    let report = agent.report(|report| report.version == "v1" && !report.problems.is_empty()).await;
+    let report = agent
+        .report(|report| report.version == "v1" && !report.problems.is_empty())
+        .await;
     let problem = &report.problems[0];
-    assert!(problem.contains("demo/taken:18084") && problem.contains("another process"), "{problem}");
+    assert!(
+        problem.contains("demo/taken:18084") && problem.contains("another process"),
+        "{problem}"
+    );
     let mut stream = TcpStream::connect((free, 18_084)).await.unwrap();
     assert_eq!(send_and_read(&mut stream, "x").await.unwrap(), "here:x");
     assert!(gateway.proxy.metrics.bind_failures.get() > 0);
 
     drop(other_listener);
-    agent.report(|report| report.version == "v1" && report.problems.is_empty()).await;
+    agent
+        .report(|report| report.version == "v1" && report.problems.is_empty())
+        .await;
     let mut stream = TcpStream::connect((in_use, 18_084)).await.unwrap();
     assert_eq!(send_and_read(&mut stream, "x").await.unwrap(), "here:x");
 }
@@ -212,16 +295,22 @@ async fn connection_without_target_is_reset() {
     let pki = TestPki::new();
     let vip = vip();
     let mut config = pki.config("east");
-    config.egress.insert(port("demo/echo", 18_085), outbound(vip, vec![]));
+    config
+        .egress
+        .insert(port("demo/echo", 18_085), outbound(vip, vec![]));
     let agent = FakeAgent::start(&pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
     gateway.ready().await;
     gateway.wait_applied("v1").await;
     let refused = eventually(DEADLINE, async || {
-        let Ok(mut stream) = TcpStream::connect((vip, 18_085)).await else { return true };
+        let Ok(mut stream) = TcpStream::connect((vip, 18_085)).await else {
+            return true;
+        };
         send_and_read(&mut stream, "x").await.is_err()
     });
     refused.await.unwrap();
-    gateway.wait_for_metric("isthmus_gateway_refused_total{reason=\"no_endpoint\"} 1").await;
+    gateway
+        .wait_for_metric("isthmus_gateway_refused_total{reason=\"no_endpoint\"} 1")
+        .await;
 }

@@ -27,28 +27,53 @@ struct RunningCluster {
 /// Starts the gateway of a cluster that exports `demo/echo:80` with this endpoint.
 async fn exporter(pki: &TestPki, cluster: &str, endpoint: SocketAddr) -> RunningCluster {
     let mut config = pki.config(cluster);
-    config.ingress.insert(port("demo/echo", 80), route(&["*"], false, &[endpoint]));
+    config
+        .ingress
+        .insert(port("demo/echo", 80), route(&["*"], false, &[endpoint]));
     let agent = FakeAgent::start(pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
     gateway.ready().await;
-    RunningCluster { gateway, _agent: agent, _directory: directory }
+    RunningCluster {
+        gateway,
+        _agent: agent,
+        _directory: directory,
+    }
 }
 
 /// Starts the gateway of east, which imports `demo/echo` from these targets in order. Returns its listen address.
-async fn importer(pki: &TestPki, listen: u16, targets: Vec<Target>) -> (RunningCluster, SocketAddr) {
+async fn importer(
+    pki: &TestPki,
+    listen: u16,
+    targets: Vec<Target>,
+) -> (RunningCluster, SocketAddr) {
     let vip = vip();
     let mut config = pki.config("east");
-    config.peers = targets.iter().map(|it| (it.cluster.clone(), BTreeSet::from([it.address]))).collect();
+    config.peers = targets
+        .iter()
+        .map(|it| (it.cluster.clone(), BTreeSet::from([it.address])))
+        .collect();
     let groups = targets.into_iter().map(|target| vec![target]).collect();
-    config.egress.insert(port("demo/echo", listen), outbound(vip, groups));
+    config
+        .egress
+        .insert(port("demo/echo", listen), outbound(vip, groups));
     let agent = FakeAgent::start(pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
-    let limits = Limits { dial_seconds: 2, ..Limits::default() };
+    let limits = Limits {
+        dial_seconds: 2,
+        ..Limits::default()
+    };
     let gateway = TestGateway::start_with(&agent.address, directory.path(), limits).await;
     gateway.ready().await;
     gateway.wait_applied("v1").await;
-    (RunningCluster { gateway, _agent: agent, _directory: directory }, (vip, listen).into())
+    (
+        RunningCluster {
+            gateway,
+            _agent: agent,
+            _directory: directory,
+        },
+        (vip, listen).into(),
+    )
 }
 
 /// Waits until the gateway has ejected a target for this reason, and returns it. On a busy machine, other targets can
@@ -56,7 +81,12 @@ async fn importer(pki: &TestPki, listen: u16, targets: Vec<Target>) -> (RunningC
 async fn ejected(gateway: &TestGateway, reason: &str) -> Value {
     let look = async || {
         let page: Value = serde_json::from_str(&gateway.page("/status").await).unwrap();
-        page["avoided"].as_array().unwrap().iter().find(|target| target["because"] == reason).cloned()
+        page["avoided"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|target| target["because"] == reason)
+            .cloned()
     };
     eventually(DEADLINE, look).await.unwrap()
 }
@@ -75,11 +105,19 @@ async fn unserved_call_is_retried_with_buffered_data() {
     // Longer than one read, followed by the end of the client's data.
     let text = "x".repeat(50_000);
     let mut stream = TcpStream::connect(import).await.unwrap();
-    assert_eq!(send_and_read(&mut stream, &text).await.unwrap(), format!("there:{text}"));
-    west.gateway.wait_for_metric("isthmus_gateway_refused_total{reason=\"unreachable\"} 1").await;
+    assert_eq!(
+        send_and_read(&mut stream, &text).await.unwrap(),
+        format!("there:{text}")
+    );
+    west.gateway
+        .wait_for_metric("isthmus_gateway_refused_total{reason=\"unreachable\"} 1")
+        .await;
     let ejected = ejected(&east.gateway, "refused").await;
     assert_eq!(ejected["only"], "demo/echo:18090");
-    assert_eq!(ejected["address"], west.gateway.addresses.ingress.to_string());
+    assert_eq!(
+        ejected["address"],
+        west.gateway.addresses.ingress.to_string()
+    );
 }
 
 #[tokio::test]
@@ -102,10 +140,17 @@ async fn connections_to_silent_gateway_are_closed() {
 
     link.freeze(|_| true);
     stream.write_all(b"ping").await.unwrap();
-    let outcome = tokio::time::timeout(DEADLINE, stream.read_exact(&mut answer)).await.unwrap();
+    let outcome = tokio::time::timeout(DEADLINE, stream.read_exact(&mut answer))
+        .await
+        .unwrap();
     assert!(outcome.is_err(), "{answer:?}");
-    east.gateway.wait_for_metric("isthmus_gateway_ended_total{reason=\"silent\"} 1").await;
-    assert_eq!(ejected(&east.gateway, "silent").await["address"], link.address.to_string());
+    east.gateway
+        .wait_for_metric("isthmus_gateway_ended_total{reason=\"silent\"} 1")
+        .await;
+    assert_eq!(
+        ejected(&east.gateway, "silent").await["address"],
+        link.address.to_string()
+    );
     let mut again = TcpStream::connect(import).await.unwrap();
     assert_eq!(send_and_read(&mut again, "x").await.unwrap(), "there:x");
 }

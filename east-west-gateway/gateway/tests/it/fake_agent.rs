@@ -46,7 +46,9 @@ struct Service {
 
 impl Service {
     fn authenticate<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        let Some(token) = &self.token else { return Ok(()) };
+        let Some(token) = &self.token else {
+            return Ok(());
+        };
         let expected = format!("Bearer {}", *token.borrow());
         match request.metadata().get("authorization") {
             Some(given) if given == expected.as_str() => Ok(()),
@@ -59,7 +61,9 @@ impl Service {
     fn token_changed(&self) -> impl Future<Output = ()> + Send + use<> {
         let token = self.token.clone();
         async move {
-            let Some(mut token) = token else { return std::future::pending().await };
+            let Some(mut token) = token else {
+                return std::future::pending().await;
+            };
             token.mark_unchanged();
             if token.changed().await.is_err() {
                 std::future::pending::<()>().await;
@@ -70,7 +74,10 @@ impl Service {
 
 /// Converts a configuration to its message.
 pub(crate) fn message(version: &str, config: &GatewayConfig) -> wire::GatewayConfig {
-    wire::GatewayConfig { version: version.to_owned(), ..config.into() }
+    wire::GatewayConfig {
+        version: version.to_owned(),
+        ..config.into()
+    }
 }
 
 impl FakeAgent {
@@ -106,7 +113,9 @@ impl FakeAgent {
             authorize: Arc::new(DenyAll),
             alpn: vec![b"h2".to_vec()],
         });
-        let incoming = TlsIncoming::bind(listen, tls.unwrap(), HandshakeMetrics::default()).await.unwrap();
+        let incoming = TlsIncoming::bind(listen, tls.unwrap(), HandshakeMetrics::default())
+            .await
+            .unwrap();
         let address = LocalAddr::Tcp(incoming.local_addr());
         Self::serve(address, incoming, Some(token), pki, "v1", config)
     }
@@ -150,7 +159,15 @@ impl FakeAgent {
                 _ = stopped => {}
             }
         });
-        Self { address, config, reports: seen, probed: probes, traffic, stop: Some(stop), server }
+        Self {
+            address,
+            config,
+            reports: seen,
+            probed: probes,
+            traffic,
+            stop: Some(stop),
+            server,
+        }
     }
 
     pub(crate) fn send_config(&self, version: &str, config: &GatewayConfig) {
@@ -169,29 +186,50 @@ impl FakeAgent {
         let mut reports = self.reports.clone();
         let seen = reports.wait_for(|reports| reports.iter().any(&expected));
         let reports = tokio::time::timeout(DEADLINE, seen).await.unwrap().unwrap();
-        reports.iter().find(|report| expected(report)).unwrap().clone()
+        reports
+            .iter()
+            .find(|report| expected(report))
+            .unwrap()
+            .clone()
     }
 
     /// Waits until the last report has exactly these scopes and numbers of drained connections.
     pub(crate) async fn wait_for_drained(&self, expected: &[(&str, u32)]) {
         let expected: BTreeMap<_, _> = expected.iter().copied().collect();
         let matches = |last: &wire::ReportRequest| {
-            expected == last.drained_connections.iter().map(|entry| (&*entry.scope, entry.open)).collect()
+            expected
+                == last
+                    .drained_connections
+                    .iter()
+                    .map(|entry| (&*entry.scope, entry.open))
+                    .collect()
         };
         let mut reports = self.reports.clone();
         let seen = reports.wait_for(|reports| reports.last().is_some_and(matches));
         let is_seen = tokio::time::timeout(DEADLINE, seen).await.is_ok();
-        assert!(is_seen, "expected {expected:?}, not {:?}", self.reports.borrow().last());
+        assert!(
+            is_seen,
+            "expected {expected:?}, not {:?}",
+            self.reports.borrow().last()
+        );
     }
 
     /// Waits until the gateway reports `cluster` as reachable or unreachable.
     pub(crate) async fn probed(&self, cluster: &str, answers: bool) -> wire::ProbedCluster {
-        let expected = |line: &&wire::ProbedCluster| line.cluster == cluster && line.answers == answers;
+        let expected =
+            |line: &&wire::ProbedCluster| line.cluster == cluster && line.answers == answers;
         let mut probed = self.probed.clone();
-        let seen = probed
-            .wait_for(|probes| probes.last().is_some_and(|last| last.clusters.iter().any(|l| expected(&l))));
+        let seen = probed.wait_for(|probes| {
+            probes
+                .last()
+                .is_some_and(|last| last.clusters.iter().any(|l| expected(&l)))
+        });
         let probes = tokio::time::timeout(DEADLINE, seen).await.unwrap().unwrap();
-        probes.last().and_then(|last| last.clusters.iter().find(expected)).unwrap().clone()
+        probes
+            .last()
+            .and_then(|last| last.clusters.iter().find(expected))
+            .unwrap()
+            .clone()
     }
 
     /// Stops the agent without closing its connections properly.
@@ -211,9 +249,18 @@ impl GatewayControl for Service {
         let csr = federation_trust::csr::verify_csr(&request.into_inner().csr)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let id = infra::gateway_id(self.ca.domain());
-        let chain =
-            self.ca.issue(&csr, &id, Lifetime::starting_at(SystemTime::now(), self.lifetime)).unwrap();
-        let chain = chain.iter().map(|certificate| certificate.to_vec()).collect();
+        let chain = self
+            .ca
+            .issue(
+                &csr,
+                &id,
+                Lifetime::starting_at(SystemTime::now(), self.lifetime),
+            )
+            .unwrap();
+        let chain = chain
+            .iter()
+            .map(|certificate| certificate.to_vec())
+            .collect();
         Ok(Response::new(wire::IssueResponse { chain }))
     }
 
@@ -250,7 +297,8 @@ impl GatewayControl for Service {
         request: Request<wire::ReportRequest>,
     ) -> Result<Response<wire::ReportResponse>, Status> {
         self.authenticate(&request)?;
-        self.reports.send_modify(|reports| reports.push(request.into_inner()));
+        self.reports
+            .send_modify(|reports| reports.push(request.into_inner()));
         Ok(Response::new(wire::ReportResponse {}))
     }
 
@@ -259,7 +307,8 @@ impl GatewayControl for Service {
         request: Request<wire::CalledRequest>,
     ) -> Result<Response<wire::CalledResponse>, Status> {
         self.authenticate(&request)?;
-        self.called.send_modify(|reports| reports.push(request.into_inner().try_into().unwrap()));
+        self.called
+            .send_modify(|reports| reports.push(request.into_inner().try_into().unwrap()));
         Ok(Response::new(wire::CalledResponse {}))
     }
 
@@ -268,7 +317,8 @@ impl GatewayControl for Service {
         request: Request<wire::ProbedRequest>,
     ) -> Result<Response<wire::ProbedResponse>, Status> {
         self.authenticate(&request)?;
-        self.probed.send_modify(|probes| probes.push(request.into_inner()));
+        self.probed
+            .send_modify(|probes| probes.push(request.into_inner()));
         Ok(Response::new(wire::ProbedResponse {}))
     }
 }

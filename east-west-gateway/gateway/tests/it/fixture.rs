@@ -10,8 +10,8 @@ use std::time::{Duration, SystemTime};
 
 use agent_data_plane::client_rules::ClientRules;
 use agent_data_plane::{
-    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ExportedPort, GatewayConfig, ServicePortId,
-    Target, TargetGroup, Trust, Via,
+    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ExportedPort, GatewayConfig,
+    ServicePortId, Target, TargetGroup, Trust, Via,
 };
 use east_west_gateway_gateway::app::{Addresses, Gateway};
 use east_west_gateway_gateway::config::{AgentAddress, Config, Egress, Limits};
@@ -22,7 +22,9 @@ use federation_kit::drain::DrainTrigger;
 use federation_kit::grpc::LocalAddr;
 use federation_kit::testing::eventually;
 use federation_model::{AppProtocol, Bundle, ExportScope, SpiffeId, TrustDomain};
-use federation_trust::{BundleSet, DomainCa, Identity, Lifetime, PrivateKey, SharedBundles, SharedIdentity};
+use federation_trust::{
+    BundleSet, DomainCa, Identity, Lifetime, PrivateKey, SharedBundles, SharedIdentity,
+};
 use tokio::sync::watch;
 
 /// Limits the duration of a broken test.
@@ -39,7 +41,9 @@ impl TestPki {
     pub(crate) fn new() -> Self {
         let domains = ["east.lab", "west.lab", "south.lab"];
         Self {
-            cas: domains.map(|name| (name.parse().unwrap(), new_ca(name))).into(),
+            cas: domains
+                .map(|name| (name.parse().unwrap(), new_ca(name)))
+                .into(),
             gateway_lifetime: Duration::from_secs(3_600),
         }
     }
@@ -72,7 +76,12 @@ impl TestPki {
 
     /// The configuration of a gateway without exports and imports.
     pub(crate) fn config(&self, cluster: &str) -> GatewayConfig {
-        let domain = |name: &str| (format!("{name}.lab").parse().unwrap(), name.parse().unwrap());
+        let domain = |name: &str| {
+            (
+                format!("{name}.lab").parse().unwrap(),
+                name.parse().unwrap(),
+            )
+        };
         let empty = agent_data_plane::testing::gateway_config(cluster);
         GatewayConfig {
             trust: Trust {
@@ -105,7 +114,10 @@ pub(crate) fn shared(identity: Identity) -> SharedIdentity {
 
 /// Parses a service port; `service` is `namespace/name`.
 pub(crate) fn port(service: &str, port: u16) -> ServicePortId {
-    ServicePortId { service: service.parse().unwrap(), port: NonZeroU16::new(port).unwrap() }
+    ServicePortId {
+        service: service.parse().unwrap(),
+        port: NonZeroU16::new(port).unwrap(),
+    }
 }
 
 pub(crate) fn route(scope: &[&str], end_to_end: bool, endpoints: &[SocketAddr]) -> ExportedPort {
@@ -126,7 +138,10 @@ pub(crate) fn route(scope: &[&str], end_to_end: bool, endpoints: &[SocketAddr]) 
 }
 
 pub(crate) fn outbound(vip: IpAddr, groups: Vec<Vec<Target>>) -> EgressListener {
-    let groups: Vec<_> = groups.into_iter().map(|targets| TargetGroup { targets }).collect();
+    let groups: Vec<_> = groups
+        .into_iter()
+        .map(|targets| TargetGroup { targets })
+        .collect();
     EgressListener {
         vip: vec![vip],
         listen_port: None,
@@ -138,15 +153,29 @@ pub(crate) fn outbound(vip: IpAddr, groups: Vec<Vec<Target>>) -> EgressListener 
 }
 
 pub(crate) fn local(address: SocketAddr) -> Target {
-    Target { address, weight: 1, cluster: "east".parse().unwrap(), via: Via::Plain }
+    Target {
+        address,
+        weight: 1,
+        cluster: "east".parse().unwrap(),
+        via: Via::Plain,
+    }
 }
 
 pub(crate) fn through_gateway(address: SocketAddr, cluster: &str, to: &ServicePortId) -> Target {
     let trust_domain: TrustDomain = format!("{cluster}.lab").parse().unwrap();
     let gateway = federation_trust::infra::gateway_id(&trust_domain);
     let expect = ExpectedPeer::OneOf(BTreeSet::from([gateway]));
-    let via = Via::Mtls { sni: to.sni(), trust_domain, expect };
-    Target { address, weight: 1, cluster: cluster.parse().unwrap(), via }
+    let via = Via::Mtls {
+        sni: to.sni(),
+        trust_domain,
+        expect,
+    };
+    Target {
+        address,
+        weight: 1,
+        cluster: cluster.parse().unwrap(),
+        via,
+    }
 }
 
 /// Returns an unused loopback address, unique also among parallel test processes.
@@ -194,26 +223,45 @@ impl TestGateway {
     }
 
     pub(crate) async fn start_with(agent: &LocalAddr, data_dir: &Path, limits: Limits) -> Self {
-        Self::start_with_config(&Config { limits, ..gateway_config(agent, data_dir) }).await
+        Self::start_with_config(&Config {
+            limits,
+            ..gateway_config(agent, data_dir)
+        })
+        .await
     }
 
     pub(crate) async fn start_with_config(config: &Config) -> Self {
         let (trigger, process) = Process::new("isthmus-gateway");
         let gateway = Gateway::bind(config, &process).await.unwrap();
-        let (addresses, proxy, egress) = (gateway.addresses(), gateway.proxy().clone(), gateway.egress());
+        let (addresses, proxy, egress) = (
+            gateway.addresses(),
+            gateway.proxy().clone(),
+            gateway.egress(),
+        );
         gateway.run(&process);
-        Self { addresses, proxy, egress, process, trigger }
+        Self {
+            addresses,
+            proxy,
+            egress,
+            process,
+            trigger,
+        }
     }
 
     pub(crate) async fn ready(&self) {
-        tokio::time::timeout(DEADLINE, self.process.readiness.ready()).await.unwrap();
+        tokio::time::timeout(DEADLINE, self.process.readiness.ready())
+            .await
+            .unwrap();
     }
 
     /// Waits until this configuration is applied, including the egress listeners.
     pub(crate) async fn wait_applied(&self, version: &str) {
         let mut egress = self.egress.clone();
         let follows = egress.wait_for(|state| state.version.as_deref() == Some(version));
-        tokio::time::timeout(DEADLINE, follows).await.unwrap().unwrap();
+        tokio::time::timeout(DEADLINE, follows)
+            .await
+            .unwrap()
+            .unwrap();
     }
 
     pub(crate) async fn page(&self, path: &str) -> String {
@@ -223,7 +271,9 @@ impl TestGateway {
 
     /// Waits until `/metrics` contains this line.
     pub(crate) async fn wait_for_metric(&self, line: &str) {
-        let found = eventually(DEADLINE, async || self.page("/metrics").await.lines().any(|l| l == line));
+        let found = eventually(DEADLINE, async || {
+            self.page("/metrics").await.lines().any(|l| l == line)
+        });
         if found.await.is_err() {
             panic!("no line {line:?} in:\n{}", self.page("/metrics").await);
         }
@@ -231,7 +281,12 @@ impl TestGateway {
 
     /// Drains the gateway with this deadline and waits for all tasks.
     pub(crate) async fn stop(self, deadline: Duration) {
-        let Self { process, trigger, proxy, .. } = self;
+        let Self {
+            process,
+            trigger,
+            proxy,
+            ..
+        } = self;
         let tasks = process.tasks.clone();
         drop((process, proxy));
         trigger.drain(deadline).await;

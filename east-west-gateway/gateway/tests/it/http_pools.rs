@@ -32,14 +32,32 @@ impl Setup {
         let (pki, echo) = (TestPki::new(), port("demo/echo", 8080));
         let application = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut config = pki.config("west");
-        config.ingress.insert(echo.clone(), route(&["east"], false, &[application.local_addr().unwrap()]));
-        let (agent, directory) = (FakeAgent::start(&pki, "v1", &config).await, tempfile::tempdir().unwrap());
+        config.ingress.insert(
+            echo.clone(),
+            route(&["east"], false, &[application.local_addr().unwrap()]),
+        );
+        let (agent, directory) = (
+            FakeAgent::start(&pki, "v1", &config).await,
+            tempfile::tempdir().unwrap(),
+        );
         let gateway = TestGateway::start(&agent.address, directory.path()).await;
         gateway.ready().await;
-        let client =
-            TestClient { alpn: alpn.into(), ..TestClient::new(&pki, "spiffe://east.lab/ns/demo/sa/web") };
-        let client = client.connect(gateway.addresses.ingress, &echo.sni()).await.unwrap();
-        Self { client, application, gateway, config, agent, _directory: directory }
+        let client = TestClient {
+            alpn: alpn.into(),
+            ..TestClient::new(&pki, "spiffe://east.lab/ns/demo/sa/web")
+        };
+        let client = client
+            .connect(gateway.addresses.ingress, &echo.sni())
+            .await
+            .unwrap();
+        Self {
+            client,
+            application,
+            gateway,
+            config,
+            agent,
+            _directory: directory,
+        }
     }
 
     async fn drain(&mut self, scope: &str, closes: bool) {
@@ -52,17 +70,25 @@ impl Setup {
     /// Sends a request, which must arrive on a new connection. Returns the application's side after the response.
     async fn exchange(&mut self, response: &str) -> TcpStream {
         self.client.write_all(POST.as_bytes()).await.unwrap();
-        let (mut server, _) = timeout(DEADLINE, self.application.accept()).await.unwrap().unwrap();
+        let (mut server, _) = timeout(DEADLINE, self.application.accept())
+            .await
+            .unwrap()
+            .unwrap();
         assert_eq!(read_all((&mut server).take(POST.len() as u64)).await, POST);
         server.write_all(response.as_bytes()).await.unwrap();
-        assert_eq!(read_all((&mut self.client).take(response.len() as u64)).await, response);
+        assert_eq!(
+            read_all((&mut self.client).take(response.len() as u64)).await,
+            response
+        );
         server
     }
 }
 
 async fn read_all(mut stream: impl AsyncRead + Unpin) -> String {
     let mut text = String::new();
-    let _reset = timeout(DEADLINE, stream.read_to_string(&mut text)).await.unwrap();
+    let _reset = timeout(DEADLINE, stream.read_to_string(&mut text))
+        .await
+        .unwrap();
     text
 }
 
@@ -84,7 +110,10 @@ async fn gateway_connects_again_after_an_idle_connection_has_ended() {
     assert_eq!(read_all(setup.exchange(OK).await).await, "");
     close(setup.exchange(OK).await).await;
     setup.client.shutdown().await.unwrap();
-    setup.gateway.wait_for_metric("isthmus_gateway_ended_total{reason=\"finished\"} 1").await;
+    setup
+        .gateway
+        .wait_for_metric("isthmus_gateway_ended_total{reason=\"finished\"} 1")
+        .await;
 }
 
 #[tokio::test]
@@ -99,9 +128,12 @@ async fn client_may_retry_if_the_application_has_stopped_between_requests() {
 #[tokio::test]
 async fn gateway_forwards_a_close_within_an_exchange_and_to_other_clients() {
     let upgraded = "HTTP/1.1 101 Switching Protocols\r\n\r\n";
-    for (alpn, response) in
-        [(&POOL[..], ""), (&POOL, &OK[..OK.len() - 1]), (&POOL, upgraded), (&["istio"], OK)]
-    {
+    for (alpn, response) in [
+        (&POOL[..], ""),
+        (&POOL, &OK[..OK.len() - 1]),
+        (&POOL, upgraded),
+        (&["istio"], OK),
+    ] {
         let mut setup = Setup::start(alpn).await;
         drop(setup.exchange(response).await);
         assert_eq!(read_all(setup.client).await, "");
@@ -114,12 +146,20 @@ async fn drain_of_a_zone_covers_a_kept_connection_only_while_it_uses_the_endpoin
     close(setup.exchange(OK).await).await;
     setup.drain("demo/echo", false).await;
     setup.drain("zone=a", true).await;
-    setup.agent.wait_for_drained(&[("demo/echo", 1), ("zone=a", 0)]).await;
+    setup
+        .agent
+        .wait_for_drained(&[("demo/echo", 1), ("zone=a", 0)])
+        .await;
     // The end of this response is the end of the connection.
     let _server = setup.exchange("HTTP/1.1 200 OK\r\n\r\npart").await;
-    setup.agent.wait_for_drained(&[("demo/echo", 1), ("zone=a", 1)]).await;
+    setup
+        .agent
+        .wait_for_drained(&[("demo/echo", 1), ("zone=a", 1)])
+        .await;
     setup.drain("demo/echo", true).await;
-    let end = timeout(DEADLINE, setup.client.read(&mut [0])).await.unwrap();
+    let end = timeout(DEADLINE, setup.client.read(&mut [0]))
+        .await
+        .unwrap();
     assert_eq!(end.unwrap_err().kind(), ErrorKind::ConnectionReset);
 }
 
@@ -128,5 +168,8 @@ async fn drain_of_the_cluster_closes_an_idle_kept_connection() {
     let mut setup = Setup::start(&POOL).await;
     close(setup.exchange(OK).await).await;
     setup.drain("*", true).await;
-    timeout(DEADLINE, setup.client.read(&mut [0])).await.unwrap().unwrap_err();
+    timeout(DEADLINE, setup.client.read(&mut [0]))
+        .await
+        .unwrap()
+        .unwrap_err();
 }

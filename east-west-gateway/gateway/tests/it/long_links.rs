@@ -32,14 +32,29 @@ impl Clusters {
     async fn start(gateways: usize) -> Self {
         let (pki, backend, vip) = (TestPki::new(), backends::echo().await, vip());
         let west = join_all((0..gateways).map(|_| west(&pki, &backend, |settings| settings))).await;
-        let addresses = west.iter().map(|west| west.gateway.addresses.ingress).collect();
+        let addresses = west
+            .iter()
+            .map(|west| west.gateway.addresses.ingress)
+            .collect();
         let balancer = Balancer::start(addresses, Duration::from_millis(10)).await;
-        let (mut config, target) =
-            (pki.config("east"), through_gateway(balancer.address, "west", &port("demo/echo", 80)));
-        config.peers.insert(target.cluster.clone(), [target.address].into());
-        config.egress.insert(port("demo/echo", 18_080), outbound(vip, vec![vec![target]]));
+        let (mut config, target) = (
+            pki.config("east"),
+            through_gateway(balancer.address, "west", &port("demo/echo", 80)),
+        );
+        config
+            .peers
+            .insert(target.cluster.clone(), [target.address].into());
+        config
+            .egress
+            .insert(port("demo/echo", 18_080), outbound(vip, vec![vec![target]]));
         let east = start(&pki, &config, |settings| settings).await;
-        Self { east, west, balancer, import: (vip, 18_080).into(), _backend: backend }
+        Self {
+            east,
+            west,
+            balancer,
+            import: (vip, 18_080).into(),
+            _backend: backend,
+        }
     }
 
     async fn connect(&self) -> TcpStream {
@@ -60,10 +75,13 @@ impl Clusters {
 }
 
 async fn echo(stream: &mut TcpStream, bytes: usize) -> io::Result<()> {
-    let ((mut from, mut to), mut sent, mut received) = (stream.split(), vec![0; bytes], vec![0; bytes]);
+    let ((mut from, mut to), mut sent, mut received) =
+        (stream.split(), vec![0; bytes], vec![0; bytes]);
     StdRng::seed_from_u64(bytes as u64).fill_bytes(&mut sent);
-    timeout(DEADLINE, async { tokio::try_join!(to.write_all(&sent), from.read_exact(&mut received)) })
-        .await??;
+    timeout(DEADLINE, async {
+        tokio::try_join!(to.write_all(&sent), from.read_exact(&mut received))
+    })
+    .await??;
     assert!(received == sent, "the data was changed");
     Ok(())
 }
@@ -75,31 +93,44 @@ async fn busy_connections_move_to_sessions_of_their_own() {
     // More than the pool has sessions, so they begin in shared ones.
     let mut streams = join_all((0..12).map(|_| clusters.connect())).await;
     let mut transfer = async || {
-        let echoes = streams.iter_mut().zip(50_000..).map(|(stream, bytes)| echo(stream, bytes));
+        let echoes = streams
+            .iter_mut()
+            .zip(50_000..)
+            .map(|(stream, bytes)| echo(stream, bytes));
         join_all(echoes).await.into_iter().for_each(Result::unwrap);
     };
     transfer().await;
-    clusters.wait_for("/links/0/sessions/reserved", |reserved| reserved == 12).await;
+    clusters
+        .wait_for("/links/0/sessions/reserved", |reserved| reserved == 12)
+        .await;
     transfer().await;
     for counter in ["/traffic/0/sent_bytes", "/traffic/0/received_bytes"] {
-        clusters.wait_for(counter, |bytes| bytes.as_u64() > Some(1_200_000)).await;
+        clusters
+            .wait_for(counter, |bytes| bytes.as_u64() > Some(1_200_000))
+            .await;
     }
     drop(streams);
-    clusters.wait_for("/links/0/sessions/reserved", |reserved| reserved == 0).await;
+    clusters
+        .wait_for("/links/0/sessions/reserved", |reserved| reserved == 0)
+        .await;
 }
 
 #[tokio::test]
 async fn connections_spread_behind_one_address_and_avoid_a_hung_gateway() {
     let clusters = Clusters::start(2).await;
     let _first = clusters.connect().await;
-    clusters.wait_for("/links/0/sessions/gateways", |gateways| gateways == 2).await;
+    clusters
+        .wait_for("/links/0/sessions/gateways", |gateways| gateways == 2)
+        .await;
     let _open = join_all((0..20).map(|_| clusters.connect())).await;
     for west in &clusters.west {
         assert!(west.gateway.proxy.tracker.count(Direction::Ingress) >= 5);
     }
     clusters.balancer.freeze(|number| number % 2 == 0);
     join_all((0..20).map(|_| clusters.connect())).await;
-    clusters.wait_for("/links/0/sessions/gateways", |gateways| gateways == 1).await;
+    clusters
+        .wait_for("/links/0/sessions/gateways", |gateways| gateways == 1)
+        .await;
 }
 
 #[tokio::test]
@@ -109,7 +140,10 @@ async fn dead_sessions_reset_their_clients_and_are_replaced() {
     let forgotten = clusters.balancer.accepted();
     clusters.balancer.freeze(move |number| number < forgotten);
     clusters.connect().await;
-    let error = timeout(DEADLINE, waiting.read_u8()).await.unwrap().unwrap_err();
+    let error = timeout(DEADLINE, waiting.read_u8())
+        .await
+        .unwrap()
+        .unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ConnectionReset);
 }
 
@@ -118,7 +152,9 @@ async fn connection_without_another_target_outlasts_an_outage() {
     let clusters = Clusters::start(1).await;
     let mut stream = clusters.connect().await;
     clusters.balancer.freeze(|_| true);
-    clusters.wait_for("/avoided/0/for_ms", |millis| millis.as_u64() > Some(4_000)).await;
+    clusters
+        .wait_for("/avoided/0/for_ms", |millis| millis.as_u64() > Some(4_000))
+        .await;
     clusters.balancer.freeze(|_| false);
     echo(&mut stream, 4).await.unwrap();
 }

@@ -1,6 +1,10 @@
 //! Complete gateways in one process, with real sockets and TLS. Only the agent is simulated.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a panic fails the test")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a panic fails the test"
+)]
 
 mod agent_tls;
 mod assigned_ports;

@@ -44,14 +44,31 @@ async fn each_replica_of_a_relay_forwards_without_seeing_plaintext() {
     let (_east, import) = importer(&pki, &[relay.public.address]).await;
     assert_eq!(call(import, "top secret").await.unwrap(), "west:top secret");
     for replica in &relay.south.gateways {
-        let mut stream =
-            TestClient::new(&pki, CLIENT).connect(replica.addresses.ingress, &name_in_west()).await.unwrap();
-        assert_eq!(send_and_read(&mut stream, "top secret").await.unwrap(), "west:top secret");
-        assert!(replica.proxy.metrics.forwarded_bytes(&parse("west")).to_client.get() > 0);
+        let mut stream = TestClient::new(&pki, CLIENT)
+            .connect(replica.addresses.ingress, &name_in_west())
+            .await
+            .unwrap();
+        assert_eq!(
+            send_and_read(&mut stream, "top secret").await.unwrap(),
+            "west:top secret"
+        );
+        assert!(
+            replica
+                .proxy
+                .metrics
+                .forwarded_bytes(&parse("west"))
+                .to_client
+                .get()
+                > 0
+        );
     }
     for link in [&relay.public, &relay.nat] {
         let recorded = link.recorded.lock().unwrap();
-        let contains = |text: &str| recorded.windows(text.len()).any(|window| window == text.as_bytes());
+        let contains = |text: &str| {
+            recorded
+                .windows(text.len())
+                .any(|window| window == text.as_bytes())
+        };
         assert!(recorded.len() > 1_000 && !contains("top secret") && !contains("east.lab"));
     }
 }
@@ -61,8 +78,15 @@ async fn exporter_authorizes_the_client_and_not_the_relay() {
     let (pki, backend) = (TestPki::new(), backends::after_end("west").await);
     let mut relay = Relay::start(&pki, backend.address, 1, Limits::default()).await;
     let only_south = route(&["south"], false, &[backend.address]);
-    relay.west.change("v1", |config| drop(config.ingress.insert(echo(), only_south))).await;
-    let seen = TestClient::new(&pki, CLIENT).observe(relay.public.address, &name_in_west()).await;
+    relay
+        .west
+        .change("v1", |config| {
+            drop(config.ingress.insert(echo(), only_south))
+        })
+        .await;
+    let seen = TestClient::new(&pki, CLIENT)
+        .observe(relay.public.address, &name_in_west())
+        .await;
     assert!(seen.failure().contains("AccessDenied"), "{seen:?}");
     relay.west.gateways[0]
         .wait_for_metric("isthmus_gateway_refused_total{reason=\"not_exported_to_caller\"} 1")
@@ -75,18 +99,34 @@ async fn client_detects_a_relay_that_sends_it_to_the_wrong_cluster() {
     let relay = Relay::start(&pki, backend.address, 1, Limits::default()).await;
     // One leads to an honest gateway with the same service. The other responds itself, with a valid certificate of its cluster.
     let (mut config, other) = (pki.config("east"), backends::after_end("other").await);
-    config.ingress.insert(echo(), route(&["*"], false, &[other.address]));
+    config
+        .ingress
+        .insert(echo(), route(&["*"], false, &[other.address]));
     let honest = Cluster::start(&pki, config, 1, Limits::default()).await;
-    let misdirecting = Balancer::start(vec![honest.gateways[0].addresses.ingress], Duration::ZERO).await;
+    let misdirecting =
+        Balancer::start(vec![honest.gateways[0].addresses.ingress], Duration::ZERO).await;
     let identity = pki.identity("spiffe://south.lab/isthmus/gateway");
     let impostor = backends::tls_after_end("impostor", identity, pki.shared_bundles()).await;
 
-    let (east, import) =
-        importer(&pki, &[misdirecting.address, impostor.address, relay.public.address]).await;
+    let (east, import) = importer(
+        &pki,
+        &[misdirecting.address, impostor.address, relay.public.address],
+    )
+    .await;
     assert_eq!(call(import, "hello").await.unwrap(), "west:hello");
-    assert!(honest.gateways[0].proxy.metrics.refusals(RefusalReason::WrongCluster) > 0);
-    let is_reported =
-        async || east.gateways[0].page("/status").await.contains("spiffe://south.lab/isthmus/gateway");
+    assert!(
+        honest.gateways[0]
+            .proxy
+            .metrics
+            .refusals(RefusalReason::WrongCluster)
+            > 0
+    );
+    let is_reported = async || {
+        east.gateways[0]
+            .page("/status")
+            .await
+            .contains("spiffe://south.lab/isthmus/gateway")
+    };
     eventually(DEADLINE, is_reported).await.unwrap();
 }
 
@@ -111,7 +151,11 @@ async fn sessions_leave_a_relay_that_drains() {
     assert!(is_echoed(&mut open).await);
 
     let (draining, remaining) = (relay.south.gateways.remove(1), &relay.south.gateways[0]);
-    let forwarded = draining.proxy.metrics.forwarded_bytes(&parse("west")).from_client;
+    let forwarded = draining
+        .proxy
+        .metrics
+        .forwarded_bytes(&parse("west"))
+        .from_client;
     let _stopping = tokio::spawn(draining.stop(DEADLINE * 10));
     let has_moved = async || {
         let before = forwarded.get();
@@ -121,76 +165,136 @@ async fn sessions_leave_a_relay_that_drains() {
         forwarded.get() - before < 8_000
     };
     eventually(DEADLINE, has_moved).await.unwrap();
-    assert!(is_echoed(&mut open).await, "an open connection has not outlasted the start of the drain");
+    assert!(
+        is_echoed(&mut open).await,
+        "an open connection has not outlasted the start of the drain"
+    );
     assert_eq!(remaining.proxy.reverse_from.counts().len(), 1);
 }
 
 #[tokio::test]
 async fn relay_limits_each_cluster_and_follows_its_consent() {
     let (pki, backend) = (TestPki::new(), backends::echo().await);
-    let mut relay =
-        Relay::start(&pki, backend.address, 1, Limits { relay_connections: 1, ..Limits::default() }).await;
-    let (client, name, addresses) =
-        (TestClient::new(&pki, CLIENT), name_in_west(), relay.south.gateways[0].addresses);
+    let mut relay = Relay::start(
+        &pki,
+        backend.address,
+        1,
+        Limits {
+            relay_connections: 1,
+            ..Limits::default()
+        },
+    )
+    .await;
+    let (client, name, addresses) = (
+        TestClient::new(&pki, CLIENT),
+        name_in_west(),
+        relay.south.gateways[0].addresses,
+    );
     let mut relayed = client.connect(addresses.ingress, &name).await.unwrap();
     assert!(is_echoed(&mut relayed).await);
     assert!(client.connect(addresses.ingress, &name).await.is_err());
-    let mut local = client.connect(addresses.internal.unwrap(), &name).await.unwrap();
+    let mut local = client
+        .connect(addresses.internal.unwrap(), &name)
+        .await
+        .unwrap();
 
     let only_local = |config: &mut GatewayConfig| {
         config.paths.reverse_from = [ReverseCluster::entry(parse("west"), false)].into()
     };
     relay.south.change("v2", only_local).await;
-    eventually(DEADLINE, async || !is_echoed(&mut relayed).await).await.unwrap();
+    eventually(DEADLINE, async || !is_echoed(&mut relayed).await)
+        .await
+        .unwrap();
     assert!(is_echoed(&mut local).await);
     assert!(client.connect(addresses.ingress, &name).await.is_err());
     let proxy = std::sync::Arc::clone(&relay.south.gateways[0].proxy);
     assert_eq!(
-        [RefusalReason::RelayLimit, RefusalReason::WrongCluster].map(|reason| proxy.metrics.refusals(reason)),
+        [RefusalReason::RelayLimit, RefusalReason::WrongCluster]
+            .map(|reason| proxy.metrics.refusals(reason)),
         [1, 1]
     );
 
-    relay.south.change("v3", |config| config.paths.reverse_from.clear()).await;
-    eventually(DEADLINE, async || proxy.reverse_from.counts().is_empty()).await.unwrap();
+    relay
+        .south
+        .change("v3", |config| config.paths.reverse_from.clear())
+        .await;
+    eventually(DEADLINE, async || proxy.reverse_from.counts().is_empty())
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn gateway_with_an_http_proxy_forwards_local_clients_only_to_its_targets() {
     let (pki, backend) = (TestPki::new(), backends::echo().await);
     let mut config = pki.config("west");
-    config.ingress.insert(echo(), route(&["*"], false, &[backend.address]));
+    config
+        .ingress
+        .insert(echo(), route(&["*"], false, &[backend.address]));
     let west = Cluster::start(&pki, config, 1, Limits::default()).await;
     let mut config = pki.config("east");
     config.paths.uses_http_proxy = true;
     let mut east = Cluster::start(&pki, config, 1, Limits::default()).await;
-    let (client, name, internal) =
-        (TestClient::new(&pki, CLIENT), name_in_west(), east.gateways[0].addresses.internal.unwrap());
+    let (client, name, internal) = (
+        TestClient::new(&pki, CLIENT),
+        name_in_west(),
+        east.gateways[0].addresses.internal.unwrap(),
+    );
     // The first address is that of the gateway itself.
     let addresses = [internal, west.gateways[0].addresses.ingress];
     let import = |config: &mut GatewayConfig| {
         config.peers = [(parse("west"), addresses.into())].into();
         config.egress.insert(
             echo(),
-            outbound(vip(), addresses.map(|at| vec![through_gateway(at, "west", &echo())]).into()),
+            outbound(
+                vip(),
+                addresses
+                    .map(|at| vec![through_gateway(at, "west", &echo())])
+                    .into(),
+            ),
         );
     };
     east.change("v1", import).await;
-    let mut stream = eventually(DEADLINE, async || client.connect(internal, &name).await.ok()).await.unwrap();
+    let mut stream = eventually(DEADLINE, async || {
+        client.connect(internal, &name).await.ok()
+    })
+    .await
+    .unwrap();
     assert!(is_echoed(&mut stream).await);
     east.gateways[0]
-        .wait_for_metric("isthmus_gateway_connections_total{direction=\"ingress\",mode=\"forward\"} 1")
+        .wait_for_metric(
+            "isthmus_gateway_connections_total{direction=\"ingress\",mode=\"forward\"} 1",
+        )
         .await;
 }
 
 #[tokio::test]
 async fn silent_client_does_not_keep_its_connection() {
     let (pki, backend) = (TestPki::new(), backends::echo().await);
-    let relay =
-        Relay::start(&pki, backend.address, 2, Limits { handshake_seconds: 1, ..Limits::default() }).await;
-    let other = stable_hash(&[&relay.south.gateways[1].addresses.internal.unwrap().to_string()]);
-    let mut silent = TcpStream::connect(relay.south.gateways[0].addresses.ingress).await.unwrap();
-    silent.write_all(format!("ISTHMUS1{other:016x}{:032x}0", 1).as_bytes()).await.unwrap();
-    relay.south.gateways[0].wait_for_metric("isthmus_gateway_ended_total{reason=\"idle\"} 1").await;
+    let relay = Relay::start(
+        &pki,
+        backend.address,
+        2,
+        Limits {
+            handshake_seconds: 1,
+            ..Limits::default()
+        },
+    )
+    .await;
+    let other = stable_hash(&[&relay.south.gateways[1]
+        .addresses
+        .internal
+        .unwrap()
+        .to_string()]);
+    let mut silent = TcpStream::connect(relay.south.gateways[0].addresses.ingress)
+        .await
+        .unwrap();
+    silent
+        .write_all(format!("ISTHMUS1{other:016x}{:032x}0", 1).as_bytes())
+        .await
+        .unwrap();
+    relay.south.gateways[0]
+        .wait_for_metric("isthmus_gateway_ended_total{reason=\"idle\"} 1")
+        .await;
 }
 
 #[tokio::test]
@@ -200,12 +304,28 @@ async fn drain_of_the_exporter_closes_a_relayed_connection_and_drain_of_the_rela
     let (_east, import) = importer(&pki, &[relay.public.address]).await;
     let mut stream = TcpStream::connect(import).await.unwrap();
     assert!(is_echoed(&mut stream).await);
-    relay.south.change("v2", |config| drain(config, "*", true)).await;
+    relay
+        .south
+        .change("v2", |config| drain(config, "*", true))
+        .await;
     assert!(is_echoed(&mut stream).await);
-    relay.west.change("v1", |config| drain(config, "*", true)).await;
-    timeout(DEADLINE, stream.read(&mut [0])).await.unwrap().unwrap_err();
+    relay
+        .west
+        .change("v1", |config| drain(config, "*", true))
+        .await;
+    timeout(DEADLINE, stream.read(&mut [0]))
+        .await
+        .unwrap()
+        .unwrap_err();
     // The reverse session, the session of east and its probes remain.
     assert_eq!(call(import, "x").await.unwrap(), "x");
-    relay.west.gateways[0].wait_for_metric("isthmus_gateway_ended_total{reason=\"drained\"} 1").await;
-    assert!(!relay.south.gateways[0].page("/metrics").await.contains("reason=\"drained\""));
+    relay.west.gateways[0]
+        .wait_for_metric("isthmus_gateway_ended_total{reason=\"drained\"} 1")
+        .await;
+    assert!(
+        !relay.south.gateways[0]
+            .page("/metrics")
+            .await
+            .contains("reason=\"drained\"")
+    );
 }

@@ -21,8 +21,11 @@ async fn answered(client: [u8; 4], service: SocketAddr) -> String {
 #[tokio::test]
 async fn client_keeps_endpoint_in_other_cluster() {
     let pki = TestPki::new();
-    let pods =
-        [backends::after_end("a").await, backends::after_end("b").await, backends::after_end("c").await];
+    let pods = [
+        backends::after_end("a").await,
+        backends::after_end("b").await,
+        backends::after_end("c").await,
+    ];
     let mut config = pki.config("west");
     let mut exported = route(&["*"], false, &pods.each_ref().map(|pod| pod.address));
     exported.sticky = true;
@@ -48,7 +51,11 @@ async fn client_keeps_endpoint_in_other_cluster() {
         let client = [127, 0, 9, last];
         let first = answered(client, (vip, listen).into()).await;
         for _ in 0..4 {
-            assert_eq!(answered(client, (vip, listen).into()).await, first, "{client:?}");
+            assert_eq!(
+                answered(client, (vip, listen).into()).await,
+                first,
+                "{client:?}"
+            );
         }
         all.insert(first);
     }

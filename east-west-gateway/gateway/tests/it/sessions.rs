@@ -38,7 +38,11 @@ pub(crate) async fn start(
     let gateway = TestGateway::start_with_config(&settings).await;
     gateway.ready().await;
     gateway.wait_applied("v1").await;
-    Running { gateway, agent, _directory: directory }
+    Running {
+        gateway,
+        agent,
+        _directory: directory,
+    }
 }
 
 /// The gateway of west, which exports `demo/echo:80`.
@@ -48,17 +52,29 @@ pub(crate) async fn west(
     settings: impl FnOnce(Config) -> Config,
 ) -> Running {
     let mut config = pki.config("west");
-    config.ingress.insert(port("demo/echo", 80), route(&["*"], false, &[backend.address]));
+    config.ingress.insert(
+        port("demo/echo", 80),
+        route(&["*"], false, &[backend.address]),
+    );
     start(pki, &config, settings).await
 }
 
 /// The gateway of east, whose clients reach that service at the returned address.
-pub(crate) async fn east(pki: &TestPki, gateway: std::net::SocketAddr) -> (Running, (std::net::IpAddr, u16)) {
+pub(crate) async fn east(
+    pki: &TestPki,
+    gateway: std::net::SocketAddr,
+) -> (Running, (std::net::IpAddr, u16)) {
     let (vip, port_of_east) = (vip(), 18_080);
     let target = through_gateway(gateway, "west", &port("demo/echo", 80));
     let mut config = pki.config("east");
-    config.egress.insert(port("demo/echo", port_of_east), outbound(vip, vec![vec![target]]));
-    (start(pki, &config, |settings| settings).await, (vip, port_of_east))
+    config.egress.insert(
+        port("demo/echo", port_of_east),
+        outbound(vip, vec![vec![target]]),
+    );
+    (
+        start(pki, &config, |settings| settings).await,
+        (vip, port_of_east),
+    )
 }
 
 #[tokio::test]
@@ -74,12 +90,17 @@ async fn each_connection_of_a_session_is_counted_and_authorized() {
         stream
     };
     let open = join_all((0..8).map(|_| connect())).await;
-    let used = || Limits::default().max_connections - west.gateway.proxy.ingress_permits.available_permits();
+    let used = || {
+        Limits::default().max_connections - west.gateway.proxy.ingress_permits.available_permits()
+    };
     // A session counts only during its handshake.
     eventually(DEADLINE, async || used() == 8).await.unwrap();
     // A revoked gateway loses its open connections, and cannot open others in the session.
     let mut revoked = pki.config("west");
-    revoked.ingress.insert(port("demo/echo", 80), route(&["south"], false, &[backend.address]));
+    revoked.ingress.insert(
+        port("demo/echo", 80),
+        route(&["south"], false, &[backend.address]),
+    );
     west.agent.send_config("v2", &revoked);
     west.gateway.wait_applied("v2").await;
     for mut stream in open {
@@ -88,7 +109,9 @@ async fn each_connection_of_a_session_is_counted_and_authorized() {
     let mut refused = TcpStream::connect(address).await.unwrap();
     assert!(send_and_read(&mut refused, "x").await.is_err());
     eventually(DEADLINE, async || used() == 0).await.unwrap();
-    west.gateway.wait_for_metric("isthmus_gateway_refused_total{reason=\"not_exported_to_caller\"} 1").await;
+    west.gateway
+        .wait_for_metric("isthmus_gateway_refused_total{reason=\"not_exported_to_caller\"} 1")
+        .await;
 }
 
 #[tokio::test]
@@ -123,7 +146,12 @@ async fn transfers_are_complete_while_connections_come_and_go() {
         };
         let ((), result) = tokio::join!(send, read.read_to_end(&mut received));
         result.unwrap();
-        assert!(received == data, "transfer {seed} was changed: {} of {} bytes", received.len(), data.len());
+        assert!(
+            received == data,
+            "transfer {seed} was changed: {} of {} bytes",
+            received.len(),
+            data.len()
+        );
     };
     let worker = async |worker| {
         for seed in (worker..count).step_by(16) {
@@ -142,26 +170,45 @@ async fn hbone_clients_open_connections_by_name() {
     let mut named = route(&["*"], false, &[backend.address]);
     named.proxy_protocol = true;
     config.ingress.insert(port("demo/named", 80), named);
-    config.ingress.insert(port("demo/secret", 80), route(&["south"], false, &[backend.address]));
+    config.ingress.insert(
+        port("demo/secret", 80),
+        route(&["south"], false, &[backend.address]),
+    );
     let any = Some("127.0.0.1:0".parse().unwrap());
-    let west = start(&pki, &config, |settings| Config { hbone_listen: any, ..settings }).await;
+    let west = start(&pki, &config, |settings| Config {
+        hbone_listen: any,
+        ..settings
+    })
+    .await;
 
     // Only gateways connect for other clients, and can name them.
-    for (id, named) in [("spiffe://east.lab/ns/demo/sa/client", [127, 0, 0, 1]), (GATEWAY, [10, 1, 2, 3])] {
-        let client = TestClient { alpn: vec!["h2"], ..TestClient::new(&pki, id) };
-        let stream = client.connect(west.gateway.addresses.hbone.unwrap(), "127.0.0.1").await.unwrap();
+    for (id, named) in [
+        ("spiffe://east.lab/ns/demo/sa/client", [127, 0, 0, 1]),
+        (GATEWAY, [10, 1, 2, 3]),
+    ] {
+        let client = TestClient {
+            alpn: vec!["h2"],
+            ..TestClient::new(&pki, id)
+        };
+        let stream = client
+            .connect(west.gateway.addresses.hbone.unwrap(), "127.0.0.1")
+            .await
+            .unwrap();
         let (requests, connection) = h2::client::handshake(stream).await.unwrap();
         tokio::spawn(connection);
         let call = async |host: &str| {
-            let request =
-                Request::connect(host).header("forwarded", "for=\"10.1.2.3:4711\"").body(()).unwrap();
+            let request = Request::connect(host)
+                .header("forwarded", "for=\"10.1.2.3:4711\"")
+                .body(())
+                .unwrap();
             let requests = requests.clone().ready().await;
             let (response, mut send) = requests.unwrap().send_request(request, false).unwrap();
             let response = response.await.unwrap();
             if response.status() == StatusCode::OK {
                 send.send_data("data".into(), true).unwrap();
             }
-            let (status, mut body, mut received) = (response.status(), response.into_body(), Vec::new());
+            let (status, mut body, mut received) =
+                (response.status(), response.into_body(), Vec::new());
             while let Some(data) = body.data().await {
                 received.extend(data.unwrap());
             }
@@ -173,11 +220,20 @@ async fn hbone_clients_open_connections_by_name() {
         let header = answer.strip_prefix(b"pod:").unwrap();
         assert!(header.starts_with(b"\r\n\r\n\0\r\nQUIT\n"), "{header:?}");
         assert_eq!(header[16..20], named, "{id}");
-        assert!(header.ends_with(format!("{id}data").as_bytes()), "{header:?}");
-        for hidden in
-            ["secret.demo.svc.clusterset.local:80", "missing.demo.svc.clusterset.local:80", "10.0.0.1:80"]
-        {
-            assert_eq!(call(hidden).await, (StatusCode::FORBIDDEN, Vec::new()), "{hidden}");
+        assert!(
+            header.ends_with(format!("{id}data").as_bytes()),
+            "{header:?}"
+        );
+        for hidden in [
+            "secret.demo.svc.clusterset.local:80",
+            "missing.demo.svc.clusterset.local:80",
+            "10.0.0.1:80",
+        ] {
+            assert_eq!(
+                call(hidden).await,
+                (StatusCode::FORBIDDEN, Vec::new()),
+                "{hidden}"
+            );
         }
     }
 }
@@ -186,23 +242,34 @@ async fn hbone_clients_open_connections_by_name() {
 async fn services_and_clusters_have_limits() {
     let pki = TestPki::new();
     let backend = backends::echo().await;
-    let limits = Limits { service_connections: Some(3), cluster_connections: Some(2), ..Limits::default() };
+    let limits = Limits {
+        service_connections: Some(3),
+        cluster_connections: Some(2),
+        ..Limits::default()
+    };
     let west = west(&pki, &backend, |settings| Config { limits, ..settings }).await;
     let connect = async |id| {
         let name = port("demo/echo", 80).sni();
-        let mut stream =
-            TestClient::new(&pki, id).connect(west.gateway.addresses.ingress, &name).await.unwrap();
+        let mut stream = TestClient::new(&pki, id)
+            .connect(west.gateway.addresses.ingress, &name)
+            .await
+            .unwrap();
         stream.write_all(b"ping").await.unwrap();
         stream.read_exact(&mut [0; 4]).await.map(|_| stream)
     };
-    let _first = (connect(GATEWAY).await.unwrap(), connect(GATEWAY).await.unwrap());
+    let _first = (
+        connect(GATEWAY).await.unwrap(),
+        connect(GATEWAY).await.unwrap(),
+    );
     connect(GATEWAY).await.unwrap_err();
     let south = "spiffe://south.lab/isthmus/gateway";
     let _third = connect(south).await.unwrap();
     connect(south).await.unwrap_err();
     for reason in ["cluster_limit", "service_limit"] {
         west.gateway
-            .wait_for_metric(&format!("isthmus_gateway_refused_total{{reason=\"{reason}\"}} 1"))
+            .wait_for_metric(&format!(
+                "isthmus_gateway_refused_total{{reason=\"{reason}\"}} 1"
+            ))
             .await;
     }
 }
@@ -211,18 +278,34 @@ async fn services_and_clusters_have_limits() {
 async fn load_balancer_names_the_client() {
     let pki = TestPki::new();
     let backend = backends::after_end("pod").await;
-    let west = west(&pki, &backend, |settings| Config { proxy_protocol: true, ..settings }).await;
+    let west = west(&pki, &backend, |settings| Config {
+        proxy_protocol: true,
+        ..settings
+    })
+    .await;
     let address = west.gateway.addresses.ingress;
     let client = TestClient::new(&pki, GATEWAY);
-    client.connect(address, &port("demo/echo", 80).sni()).await.map(drop).unwrap_err();
+    client
+        .connect(address, &port("demo/echo", 80).sni())
+        .await
+        .map(drop)
+        .unwrap_err();
     let id = GATEWAY.parse().unwrap();
-    let header =
-        east_west_gateway_gateway::proxy_header::encode("10.1.2.3:4711".parse().unwrap(), address, &id)
-            .unwrap();
+    let header = east_west_gateway_gateway::proxy_header::encode(
+        "10.1.2.3:4711".parse().unwrap(),
+        address,
+        &id,
+    )
+    .unwrap();
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(&header).await.unwrap();
-    let mut stream = client.handshake(stream, &port("demo/echo", 80).sni()).await.unwrap();
+    let mut stream = client
+        .handshake(stream, &port("demo/echo", 80).sni())
+        .await
+        .unwrap();
     assert_eq!(send_and_read(&mut stream, "x").await.unwrap(), "pod:x");
-    west.gateway.wait_for_metric("isthmus_gateway_refused_total{reason=\"no_proxy_header\"} 1").await;
+    west.gateway
+        .wait_for_metric("isthmus_gateway_refused_total{reason=\"no_proxy_header\"} 1")
+        .await;
     west.gateway.stop(Duration::from_secs(5)).await;
 }

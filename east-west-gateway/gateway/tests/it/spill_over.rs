@@ -14,7 +14,8 @@ fn reported(running: &Running) -> [u32; 3] {
     let reports = running.agent.traffic.borrow();
     [Some("east"), Some("west"), None].map(|expected| {
         let imports = reports.iter().flat_map(|report| &report.imports);
-        let matching = imports.filter(|((_, cluster), _)| cluster.as_ref().map(|id| id.as_str()) == expected);
+        let matching =
+            imports.filter(|((_, cluster), _)| cluster.as_ref().map(|id| id.as_str()) == expected);
         matching.map(|(_, stats)| stats.connections).sum()
     })
 }
@@ -23,10 +24,17 @@ fn reported(running: &Running) -> [u32; 3] {
 async fn gateway_follows_new_weights_closes_nothing_and_reports_each_connection_once() {
     let (pki, backend, vip) = (TestPki::new(), backends::echo().await, vip());
     let west = west(&pki, &backend, |settings| settings).await;
-    let near = |weight| Target { weight, ..local(backend.address) };
+    let near = |weight| Target {
+        weight,
+        ..local(backend.address)
+    };
     let far = |weight| Target {
         weight,
-        ..through_gateway(west.gateway.addresses.ingress, "west", &port("demo/echo", 80))
+        ..through_gateway(
+            west.gateway.addresses.ingress,
+            "west",
+            &port("demo/echo", 80),
+        )
     };
     let refusing = local(backends::echo_at("127.0.0.3").await.stop().await);
     let mut config = pki.config("east");
@@ -40,7 +48,9 @@ async fn gateway_follows_new_weights_closes_nothing_and_reports_each_connection_
         (vec![vec![refusing], vec![far(1)]], [20, 20, 0]),
     ];
     for (step, (groups, expected)) in steps.into_iter().enumerate() {
-        config.egress.insert(port("demo/echo", 18_080), outbound(vip, groups));
+        config
+            .egress
+            .insert(port("demo/echo", 18_080), outbound(vip, groups));
         east.agent.send_config(&step.to_string(), &config);
         east.gateway.wait_applied(&step.to_string()).await;
         for _ in 0..10 {
@@ -49,8 +59,14 @@ async fn gateway_follows_new_weights_closes_nothing_and_reports_each_connection_
         for stream in &mut open {
             assert!(is_echoed(stream).await);
         }
-        let is_reported = eventually(DEADLINE, async || reported(&east) == expected).await.is_ok();
+        let is_reported = eventually(DEADLINE, async || reported(&east) == expected)
+            .await
+            .is_ok();
         assert!(is_reported, "step {step}: {:?}", reported(&east));
     }
-    assert_eq!(reported(&west), [0; 3], "the exporter also counts the connections");
+    assert_eq!(
+        reported(&west),
+        [0; 3],
+        "the exporter also counts the connections"
+    );
 }

@@ -21,7 +21,8 @@ pub(super) fn install(path: &Path) -> io::Result<()> {
         return Ok(());
     }
     let candidate = path.with_extension("new");
-    write_atomic(&candidate, BINARY, 0o755).map_err(|error| io::Error::other(chain(&error).to_string()))?;
+    write_atomic(&candidate, BINARY, 0o755)
+        .map_err(|error| io::Error::other(chain(&error).to_string()))?;
     test(&candidate)
         .and_then(|()| fs::rename(&candidate, path))
         .inspect_err(|_| drop(fs::remove_file(&candidate)))
@@ -32,11 +33,15 @@ fn test(path: &Path) -> io::Result<()> {
     let result = json!({"cniVersion": "1.0.0", "ips": [{"address": "192.0.2.1/24"}]});
     let config = json!({"cniVersion": "1.0.0", "name": "self-test", "prevResult": result});
     let run = |command| {
-        execute(path, command, "self-test", &config.to_string())
-            .map_err(|error| io::Error::other(format!("cannot execute {}: {error}", path.display())))
+        execute(path, command, "self-test", &config.to_string()).map_err(|error| {
+            io::Error::other(format!("cannot execute {}: {error}", path.display()))
+        })
     };
     if run("VERSION")?.get("supportedVersions").is_none() || run("ADD")? != result {
-        return Err(io::Error::other(format!("{} returns a wrong result", path.display())));
+        return Err(io::Error::other(format!(
+            "{} returns a wrong result",
+            path.display()
+        )));
     }
     Ok(())
 }
@@ -52,7 +57,10 @@ pub(super) fn execute(path: &Path, command: &str, uid: &str, config: &str) -> io
         .stdout(Stdio::piped());
     let mut plugin = spawn(&mut runtime)?;
     // If it ends early, its status has the cause.
-    let _written = plugin.stdin.take().map(|mut input| input.write_all(config.as_bytes()));
+    let _written = plugin
+        .stdin
+        .take()
+        .map(|mut input| input.write_all(config.as_bytes()));
     let output = plugin.wait_with_output()?;
     if !output.status.success() {
         return Err(io::Error::other(output.status.to_string()));
@@ -66,7 +74,8 @@ fn spawn(command: &mut Command) -> io::Result<Child> {
     loop {
         match command.spawn() {
             Err(error)
-                if error.kind() == io::ErrorKind::ExecutableFileBusy && started.elapsed() < BUSY_TIMEOUT =>
+                if error.kind() == io::ErrorKind::ExecutableFileBusy
+                    && started.elapsed() < BUSY_TIMEOUT =>
             {
                 std::thread::yield_now();
             }

@@ -26,9 +26,13 @@ pub(crate) const VERSIONS: [&str; 5] = ["0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1
 /// # Errors
 /// Why the node must not have a copy.
 pub(crate) fn with_plugin(conf_dir: &Path) -> Result<Option<String>, String> {
-    let Some(file) = original(conf_dir) else { return Ok(None) };
+    let Some(file) = original(conf_dir) else {
+        return Ok(None);
+    };
     let text = fs::read_to_string(&file).unwrap_or_default();
-    let Some(members) = json::parts(&text) else { return Ok(None) };
+    let Some(members) = json::parts(&text) else {
+        return Ok(None);
+    };
     let unsupported = |reason| Err(format!("{} {reason}", file.display()));
     if file < conf_dir.join(COPY) {
         return unsupported("sorts before the copy with the plugin");
@@ -38,7 +42,11 @@ pub(crate) fn with_plugin(conf_dir: &Path) -> Result<Option<String>, String> {
     }
     let list = json::member(&text, "plugins").and_then(json::parts);
     let is_kept = |key: &str| {
-        if list.is_some() { key != "\"plugins\"" } else { ["\"cniVersion\"", "\"name\""].contains(&key) }
+        if list.is_some() {
+            key != "\"plugins\""
+        } else {
+            ["\"cniVersion\"", "\"name\""].contains(&key)
+        }
     };
     let kept = members.as_chunks().0.iter().filter(|[key, _]| is_kept(key));
     let kept: String = kept.map(|[key, value]| format!("{key}:{value},")).collect();
@@ -52,31 +60,56 @@ pub(crate) fn with_plugin(conf_dir: &Path) -> Result<Option<String>, String> {
     }
     // Another chained CNI can have made its configuration from the copy.
     plugins.retain(|plugin| json::string(plugin, "type") != Some(PLUGIN));
-    Ok(Some(format!(r#"{{{kept}"plugins":[{},{{"type":"{PLUGIN}"}}]}}"#, plugins.join(","))))
+    Ok(Some(format!(
+        r#"{{{kept}"plugins":[{},{{"type":"{PLUGIN}"}}]}}"#,
+        plugins.join(",")
+    )))
 }
 
 fn original(conf_dir: &Path) -> Option<PathBuf> {
     let is_config = |file: &PathBuf| {
         !file.ends_with(COPY)
             && !file.is_dir()
-            && file.extension().is_some_and(|end| end == "conf" || end == "conflist" || end == "json")
+            && file
+                .extension()
+                .is_some_and(|end| end == "conf" || end == "conflist" || end == "json")
     };
-    fs::read_dir(conf_dir).ok()?.flatten().map(|entry| entry.path()).filter(is_config).min()
+    fs::read_dir(conf_dir)
+        .ok()?
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(is_config)
+        .min()
 }
 
 /// Replaces the copy atomically, unless it has this content.
 pub(crate) fn write(conf_dir: &Path, config: &str) -> io::Result<()> {
-    let (copy, temporary) =
-        (conf_dir.join(COPY), conf_dir.join(format!(".isthmus.{}.tmp", std::process::id())));
+    let (copy, temporary) = (
+        conf_dir.join(COPY),
+        conf_dir.join(format!(".isthmus.{}.tmp", std::process::id())),
+    );
     if fs::read_to_string(&copy).is_ok_and(|known| known == config) {
         return Ok(());
     }
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-    let written = file.write_all(config.as_bytes()).and_then(|()| file.sync_all());
-    written.and_then(|()| fs::rename(&temporary, copy)).inspect_err(|_| drop(fs::remove_file(&temporary)))
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&temporary)?;
+    let written = file
+        .write_all(config.as_bytes())
+        .and_then(|()| file.sync_all());
+    written
+        .and_then(|()| fs::rename(&temporary, copy))
+        .inspect_err(|_| drop(fs::remove_file(&temporary)))
 }
 
 pub(crate) fn remove(conf_dir: &Path) -> io::Result<()> {
     let copy = conf_dir.join(COPY);
-    if copy.exists() { fs::remove_file(copy) } else { Ok(()) }
+    if copy.exists() {
+        fs::remove_file(copy)
+    } else {
+        Ok(())
+    }
 }

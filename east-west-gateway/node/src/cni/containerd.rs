@@ -57,17 +57,24 @@ impl Containerd {
     /// The parent of a container's first process is the shim, whose arguments name the socket.
     pub(crate) fn of_parent() -> Self {
         let parent = PathBuf::from(format!("/proc/{}", std::os::unix::process::parent_id()));
-        let (command, root) =
-            (fs::read_to_string(parent.join("cmdline")).unwrap_or_default(), parent.join("root"));
+        let (command, root) = (
+            fs::read_to_string(parent.join("cmdline")).unwrap_or_default(),
+            parent.join("root"),
+        );
         let socket = socket_of_shim(&command).and_then(|path| {
             // containerd has just started this process, so only a security module rejects the connection.
-            let path =
-                netns::in_root(&root, || UnixStream::connect(path).and_then(|_| fs::canonicalize(path)));
-            let path = path
-                .inspect_err(|error| tracing::warn!(%error, "cannot ask containerd for its CNI directories"));
+            let path = netns::in_root(&root, || {
+                UnixStream::connect(path).and_then(|_| fs::canonicalize(path))
+            });
+            let path = path.inspect_err(
+                |error| tracing::warn!(%error, "cannot ask containerd for its CNI directories"),
+            );
             Some(root.join(path.ok()?.strip_prefix("/").ok()?))
         });
-        Self { socket, ..Self::default() }
+        Self {
+            socket,
+            ..Self::default()
+        }
     }
 
     /// Whether its first answer is missing.
@@ -82,7 +89,8 @@ impl Containerd {
             return;
         }
         self.asked_at = Some(Instant::now());
-        match Handle::current().block_on(async { tokio::time::timeout(TIMEOUT, ask(socket)).await }) {
+        match Handle::current().block_on(async { tokio::time::timeout(TIMEOUT, ask(socket)).await })
+        {
             Ok(Ok(Some(directories))) => self.directories = Some(directories),
             Ok(Ok(None)) => self.socket = None,
             // The containerd of Docker does not serve the kubelet.
@@ -97,14 +105,20 @@ impl Directories {
     pub(super) fn compare(&self, cni: &Cni) -> Result<(), String> {
         let resolved = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         for (value, given, used) in [
-            ("confDir", &cni.conf_dir, std::slice::from_ref(&self.conf_dir)),
+            (
+                "confDir",
+                &cni.conf_dir,
+                std::slice::from_ref(&self.conf_dir),
+            ),
             ("binDir", &cni.bin_dir, self.bin_dirs.as_slice()),
         ] {
             if let Some(first) = used.first()
                 && used.iter().all(|path| resolved(path) != resolved(given))
             {
                 let (given, first) = (given.display(), first.display());
-                return Err(format!("containerd does not use {given}; set ambient.cni.{value}={first}"));
+                return Err(format!(
+                    "containerd does not use {given}; set ambient.cni.{value}={first}"
+                ));
             }
         }
         Ok(())
@@ -113,15 +127,28 @@ impl Directories {
 
 fn socket_of_shim(command: &str) -> Option<&str> {
     let mut arguments = command.split('\0');
-    arguments.next().filter(|program| program.contains("containerd-shim"))?;
-    arguments.skip_while(|argument| *argument != "-address").nth(1)
+    arguments
+        .next()
+        .filter(|program| program.contains("containerd-shim"))?;
+    arguments
+        .skip_while(|argument| *argument != "-address")
+        .nth(1)
 }
 
 async fn ask(socket: &Path) -> Result<Option<Directories>, Status> {
     let mut client = Grpc::new(connect_unix(socket));
-    client.ready().await.map_err(|error| Status::from_error(error.into()))?;
+    client
+        .ready()
+        .await
+        .map_err(|error| Status::from_error(error.into()))?;
     let method = PathAndQuery::from_static("/runtime.v1.RuntimeService/Status");
     let codec = ProstCodec::<StatusRequest, StatusResponse>::default();
-    let status = client.unary(Request::new(StatusRequest { verbose: true }), method, codec).await?;
-    Ok(status.get_ref().info.get("cniconfig").and_then(|config| serde_json::from_str(config).ok()))
+    let status = client
+        .unary(Request::new(StatusRequest { verbose: true }), method, codec)
+        .await?;
+    Ok(status
+        .get_ref()
+        .info
+        .get("cniconfig")
+        .and_then(|config| serde_json::from_str(config).ok()))
 }

@@ -2,7 +2,10 @@
 
 /// The elements of an array, or the keys and values of an object in turn. `None` for other values, and for incomplete text.
 pub(crate) fn parts(text: &str) -> Option<Vec<&str>> {
-    let inner = text.trim().strip_prefix(['{', '['])?.strip_suffix(['}', ']'])?;
+    let inner = text
+        .trim()
+        .strip_prefix(['{', '['])?
+        .strip_suffix(['}', ']'])?;
     let (mut depth, mut is_in_string, mut is_escaped) = (0_i64, false, false);
     let is_separator = |character| {
         match character {
@@ -17,7 +20,11 @@ pub(crate) fn parts(text: &str) -> Option<Vec<&str>> {
         }
         false
     };
-    let parts = inner.split(is_separator).map(str::trim).filter(|part| !part.is_empty()).collect();
+    let parts = inner
+        .split(is_separator)
+        .map(str::trim)
+        .filter(|part| !part.is_empty())
+        .collect();
     (depth == 0 && !is_in_string).then_some(parts)
 }
 
@@ -25,7 +32,9 @@ pub(crate) fn parts(text: &str) -> Option<Vec<&str>> {
 pub(crate) fn member<'a>(object: &'a str, key: &str) -> Option<&'a str> {
     let parts = parts(object)?;
     let mut pairs = parts.as_chunks().0.iter();
-    pairs.find(|[name, _]| unquote(name) == Some(key)).map(|[_, value]| *value)
+    pairs
+        .find(|[name, _]| unquote(name) == Some(key))
+        .map(|[_, value]| *value)
 }
 
 /// The same for a string, without its quotes. Escapes remain.

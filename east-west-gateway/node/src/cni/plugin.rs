@@ -55,9 +55,15 @@ fn refresh_copy(own: &Path) -> io::Result<()> {
 #[allow(clippy::disallowed_methods, reason = "the plugin has no async runtime")]
 fn may_start(own: &Path) -> bool {
     let arguments = env::var("CNI_ARGS").unwrap_or_default();
-    let uid = arguments.split(';').find_map(|pair| pair.strip_prefix("K8S_POD_UID="));
-    let file = uid.filter(|uid| !uid.contains('/')).map(|uid| own.with_file_name(PODS).join(uid));
-    let Some(file) = file.filter(|file| file.is_file()) else { return true };
+    let uid = arguments
+        .split(';')
+        .find_map(|pair| pair.strip_prefix("K8S_POD_UID="));
+    let file = uid
+        .filter(|uid| !uid.contains('/'))
+        .map(|uid| own.with_file_name(PODS).join(uid));
+    let Some(file) = file.filter(|file| file.is_file()) else {
+        return true;
+    };
     if fs::write(&file, std::process::id().to_string()).is_err() {
         return false;
     }

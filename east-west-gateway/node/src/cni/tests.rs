@@ -21,8 +21,14 @@ impl TestNode {
     fn new() -> Self {
         // The directory for temporary files can be a tmpfs.
         let root = tempfile::tempdir_in(env!("OUT_DIR")).unwrap();
-        let cni = Cni { conf_dir: "/conf".into(), bin_dir: "/bin".into() };
-        let node = Self { plugin: Plugin::new(cni, root.path().to_owned(), Containerd::default()), root };
+        let cni = Cni {
+            conf_dir: "/conf".into(),
+            bin_dir: "/bin".into(),
+        };
+        let node = Self {
+            plugin: Plugin::new(cni, root.path().to_owned(), Containerd::default()),
+            root,
+        };
         for directory in ["conf", "data"] {
             fs::create_dir(node.path(directory)).unwrap();
         }
@@ -41,7 +47,10 @@ impl TestNode {
     }
 
     fn hold(&mut self, uids: &[&str]) -> Result<(), String> {
-        self.plugin.hold(&uids.iter().copied().collect(), &Network::at("/proc/self/ns/net".into()).unwrap())
+        self.plugin.hold(
+            &uids.iter().copied().collect(),
+            &Network::at("/proc/self/ns/net".into()).unwrap(),
+        )
     }
 
     fn copy(&self) -> Option<Value> {
@@ -50,7 +59,10 @@ impl TestNode {
 
     fn execute(&self, command: &str, uid: &str, config: &str) -> Value {
         let plugin = Path::new("/bin").join(PLUGIN);
-        netns::in_root(self.root.path(), || binary::execute(&plugin, command, uid, config)).unwrap()
+        netns::in_root(self.root.path(), || {
+            binary::execute(&plugin, command, uid, config)
+        })
+        .unwrap()
     }
 }
 
@@ -62,14 +74,20 @@ fn copy_follows_the_original_while_a_pod_needs_it() {
     node.hold(&[]).unwrap();
     assert_eq!(node.copy(), None);
     node.hold(&["a"]).unwrap();
-    assert_eq!(node.copy().unwrap()["plugins"], json!([{"type": "bridge"}, {"type": PLUGIN}]));
+    assert_eq!(
+        node.copy().unwrap()["plugins"],
+        json!([{"type": "bridge"}, {"type": PLUGIN}])
+    );
 
     let single = json!({"cniVersion": "0.3.1", "name": "b", "type": "bridge", "mtu": 1400});
     node.write("conf/05-b.conf", &single.to_string());
     node.hold(&["b"]).unwrap();
     let list = json!({"cniVersion": "0.3.1", "name": "b", "plugins": [single, {"type": PLUGIN}]});
     assert_eq!(node.copy().as_ref(), Some(&list));
-    assert_eq!(["a", "b"].map(|uid| node.path("data").join(PODS).join(uid).exists()), [false, true]);
+    assert_eq!(
+        ["a", "b"].map(|uid| node.path("data").join(PODS).join(uid).exists()),
+        [false, true]
+    );
 
     node.write("conf/05-b.conf", r#"{"ipam": {}"#);
     node.hold(&["b"]).unwrap_err();
@@ -84,16 +102,25 @@ fn plugin_passes_other_pods_and_commands_without_a_node_proxy() {
     let mut node = TestNode::new();
     node.hold(&["a"]).unwrap();
     let result = json!({"cniVersion": "1.1.0", "dns": {"domain": "\\\"},\"type\":["}, "ips": []});
-    let config =
-        format!("{:#}", json!({"a": {"prevResult": 1}, "cniVersion": "1.1.0", "prevResult": result, "z": 1}));
+    let config = format!(
+        "{:#}",
+        json!({"a": {"prevResult": 1}, "cniVersion": "1.1.0", "prevResult": result, "z": 1})
+    );
     for uid in ["b", "", "../isthmus-wait"] {
         assert_eq!(node.execute("ADD", uid, &config), result, "{uid}");
     }
     assert_eq!(node.execute("ADD", "b", ""), json!({"cniVersion": "1.0.0"}));
     for command in ["DEL", "CHECK", "GC", "STATUS"] {
-        assert_eq!(node.execute(command, "a", &config), Value::Null, "{command}");
+        assert_eq!(
+            node.execute(command, "a", &config),
+            Value::Null,
+            "{command}"
+        );
     }
-    assert_eq!(node.execute("VERSION", "", &config)["supportedVersions"], json!(chain::VERSIONS));
+    assert_eq!(
+        node.execute("VERSION", "", &config)["supportedVersions"],
+        json!(chain::VERSIONS)
+    );
 }
 
 #[test]
@@ -103,8 +130,14 @@ fn plugin_keeps_the_copy_current_without_a_node_proxy() {
     node.hold(&["a"]).unwrap();
     node.write("conf/10-pods.conflist", &BRIDGE.replace("bridge", "ptp"));
     node.execute("DEL", "b", "{}");
-    assert_eq!(node.copy().unwrap()["plugins"], json!([{"type": "ptp"}, {"type": PLUGIN}]));
-    node.write("conf/00-multus.conflist", &BRIDGE.replace("bridge", "multus-shim"));
+    assert_eq!(
+        node.copy().unwrap()["plugins"],
+        json!([{"type": "ptp"}, {"type": PLUGIN}])
+    );
+    node.write(
+        "conf/00-multus.conflist",
+        &BRIDGE.replace("bridge", "multus-shim"),
+    );
     node.execute("ADD", "b", "{}");
     assert_eq!(node.copy(), None);
 }
@@ -113,12 +146,32 @@ fn plugin_keeps_the_copy_current_without_a_node_proxy() {
 fn plugin_is_not_chained_where_it_could_stop_other_pods() {
     let Some(_turn) = privileged() else { return };
     let faults = [
-        ("conf/10-pods.conflist", BRIDGE.replace("bridge", "ptp"), "/bin lacks the plugin \"ptp\""),
-        ("conf/10-pods.conflist", BRIDGE.replace("1.0.0", "0.2.0"), "cniVersion"),
-        ("conf/10-pods.conflist", BRIDGE.replace("1.0.0", "2.0.0"), "cniVersion"),
-        ("conf/00-multus.conflist", BRIDGE.replace("bridge", "multus"), "Multus"),
+        (
+            "conf/10-pods.conflist",
+            BRIDGE.replace("bridge", "ptp"),
+            "/bin lacks the plugin \"ptp\"",
+        ),
+        (
+            "conf/10-pods.conflist",
+            BRIDGE.replace("1.0.0", "0.2.0"),
+            "cniVersion",
+        ),
+        (
+            "conf/10-pods.conflist",
+            BRIDGE.replace("1.0.0", "2.0.0"),
+            "cniVersion",
+        ),
+        (
+            "conf/00-multus.conflist",
+            BRIDGE.replace("bridge", "multus"),
+            "Multus",
+        ),
         ("conf/0.conflist", BRIDGE.to_owned(), "sorts before"),
-        ("conf/00-0-isthmus.conflist.cilium_bak", String::new(), "cni.exclusive=false"),
+        (
+            "conf/00-0-isthmus.conflist.cilium_bak",
+            String::new(),
+            "cni.exclusive=false",
+        ),
     ];
     for (file, text, cause) in faults {
         let mut node = TestNode::new();
@@ -126,7 +179,10 @@ fn plugin_is_not_chained_where_it_could_stop_other_pods() {
         node.write(file, &text);
         for _pass in 0..2 {
             let failure = node.hold(&["a"]).unwrap_err();
-            assert!(failure.contains(cause) && failure.contains("ambient.cni."), "{failure}");
+            assert!(
+                failure.contains(cause) && failure.contains("ambient.cni."),
+                "{failure}"
+            );
             assert_eq!(node.copy(), None, "{cause}");
         }
     }
@@ -138,8 +194,16 @@ fn plugin_is_not_chained_from_a_directory_that_containerd_does_not_use() {
     let mut node = TestNode::new();
     for (conf_dir, bin_dirs, next_step) in [
         ("/conf/", vec!["/opt", "/data"], None),
-        ("/conf", vec!["/opt"], Some("containerd does not use /bin; set ambient.cni.binDir=/opt")),
-        ("/etc", vec!["/bin"], Some("containerd does not use /conf; set ambient.cni.confDir=/etc")),
+        (
+            "/conf",
+            vec!["/opt"],
+            Some("containerd does not use /bin; set ambient.cni.binDir=/opt"),
+        ),
+        (
+            "/etc",
+            vec!["/bin"],
+            Some("containerd does not use /conf; set ambient.cni.confDir=/etc"),
+        ),
     ] {
         let used = json!({"PluginConfDir": conf_dir, "PluginDirs": bin_dirs, "Prefix": "eth"});
         node.plugin.containerd.directories = serde_json::from_value(used).unwrap();
@@ -157,7 +221,11 @@ fn copy_is_neither_written_nor_removed_before_containerd_has_answered() {
         let mut node = TestNode::new();
         node.hold(if has_copy { &["a"] } else { &[] }).unwrap();
         node.plugin.containerd.socket = Some(node.path("missing.sock"));
-        assert!(node.hold(&["a"]).unwrap_err().starts_with("containerd does not answer"));
+        assert!(
+            node.hold(&["a"])
+                .unwrap_err()
+                .starts_with("containerd does not answer")
+        );
         assert_eq!(node.copy().is_some(), has_copy);
     }
 }
@@ -165,7 +233,10 @@ fn copy_is_neither_written_nor_removed_before_containerd_has_answered() {
 #[test]
 fn self_test_names_a_missing_directory() {
     let Some(_turn) = privileged() else { return };
-    for (directory, cause) in [("data", "/bin does not exist"), ("conf", "/conf has no CNI configuration")] {
+    for (directory, cause) in [
+        ("data", "/bin does not exist"),
+        ("conf", "/conf has no CNI configuration"),
+    ] {
         let mut node = TestNode::new();
         fs::rename(node.path(directory), node.path("other")).unwrap();
         assert!(node.hold(&[]).unwrap_err().starts_with(cause));
@@ -196,13 +267,19 @@ impl Drop for Mounts {
 /// Runs `script` in the root directory of the node, and shows its mounts to the node proxy.
 async fn mount(node: &mut TestNode, script: &str) -> Mounts {
     let script = format!("{script}; exec tail -f /dev/null");
-    let process =
-        Command::new("unshare").args(["--mount", "sh", "-ec", &script]).current_dir(&node.root).spawn();
+    let process = Command::new("unshare")
+        .args(["--mount", "sh", "-ec", &script])
+        .current_dir(&node.root)
+        .spawn();
     let process = Mounts(process.unwrap());
     let directory = PathBuf::from(format!("/proc/{}", process.0.id()));
     let is_done = async || fs::read_to_string(directory.join("comm")).unwrap() == "tail\n";
     eventually(DEADLINE, is_done).await.unwrap();
-    node.plugin = Plugin::new(node.plugin.cni.clone(), directory.join("cwd"), Containerd::default());
+    node.plugin = Plugin::new(
+        node.plugin.cni.clone(),
+        directory.join("cwd"),
+        Containerd::default(),
+    );
     process
 }
 
@@ -212,8 +289,14 @@ fn plugin_is_not_chained_from_an_unusable_mount() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     for (script, cause) in [
         ("mount --bind -o noexec data data", "cannot execute"),
-        ("rm data/isthmus-wait; mount --bind -o ro data data", "Read-only"),
-        ("mount -t tmpfs none data; touch data/bridge", "a reboot empties /bin"),
+        (
+            "rm data/isthmus-wait; mount --bind -o ro data data",
+            "Read-only",
+        ),
+        (
+            "mount -t tmpfs none data; touch data/bridge",
+            "a reboot empties /bin",
+        ),
     ] {
         let mut node = TestNode::new();
         node.hold(&["a"]).unwrap();
@@ -229,20 +312,33 @@ fn listed_pod_waits_until_it_has_rules() {
     let Some(_turn) = privileged() else { return };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let mut node = TestNode::new();
-    let _mounts = runtime
-        .block_on(mount(&mut node, "mkdir proc; mount --bind /proc proc; touch pod; unshare --net=pod true"));
+    let _mounts = runtime.block_on(mount(
+        &mut node,
+        "mkdir proc; mount --bind /proc proc; touch pod; unshare --net=pod true",
+    ));
     node.hold(&["a"]).unwrap();
     let plugin = Command::new(node.path("data").join(PLUGIN))
-        .envs([("CNI_COMMAND", "ADD"), ("CNI_ARGS", "K8S_POD_UID=a;K8S_POD_NAME=web"), ("CNI_NETNS", "/pod")])
+        .envs([
+            ("CNI_COMMAND", "ADD"),
+            ("CNI_ARGS", "K8S_POD_UID=a;K8S_POD_NAME=web"),
+            ("CNI_NETNS", "/pod"),
+        ])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn();
     let file = node.path("data").join(PODS).join("a");
-    runtime.block_on(eventually(DEADLINE, async || !fs::read(&file).unwrap().is_empty())).unwrap();
+    runtime
+        .block_on(eventually(DEADLINE, async || {
+            !fs::read(&file).unwrap().is_empty()
+        }))
+        .unwrap();
 
     // The running binary is replaced.
-    fs::set_permissions(node.path("data").join(PLUGIN), std::os::unix::fs::PermissionsExt::from_mode(0o600))
-        .unwrap();
+    fs::set_permissions(
+        node.path("data").join(PLUGIN),
+        std::os::unix::fs::PermissionsExt::from_mode(0o600),
+    )
+    .unwrap();
     node.plugin.installed = None;
     node.hold(&["a"]).unwrap();
     assert!(plugin.unwrap().wait_with_output().unwrap().status.success());

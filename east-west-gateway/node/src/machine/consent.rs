@@ -16,7 +16,8 @@ pub(super) fn require(
     eprintln!("the readiness probe of the WorkloadGroup runs this command as root: {shown}");
     let is_allowed = match allowed {
         Some(text) => {
-            text == shown || serde_json::from_str::<Vec<String>>(text).is_ok_and(|allowed| allowed == command)
+            text == shown
+                || serde_json::from_str::<Vec<String>>(text).is_ok_and(|allowed| allowed == command)
         }
         None => installed_command(config).is_some_and(|installed| installed == command) || ask(),
     };
@@ -31,7 +32,15 @@ pub(super) fn require(
 
 fn installed_command(config: &str) -> Option<Vec<String>> {
     let config: toml::Table = config.parse().ok()?;
-    config.get("host")?.get("machine")?.get("probe")?.get("exec")?.get("command")?.clone().try_into().ok()
+    config
+        .get("host")?
+        .get("machine")?
+        .get("probe")?
+        .get("exec")?
+        .get("command")?
+        .clone()
+        .try_into()
+        .ok()
 }
 
 /// Without a terminal, the answer is no.
@@ -73,7 +82,13 @@ mod tests {
     fn error_names_a_flag_that_is_safe_in_a_terminal_and_a_shell() {
         let command = ["a'; b\r\u{1b}[2K".to_owned()];
         let error = require(&command, None, "", || false).unwrap_err();
-        assert!(error.ends_with(r#"--allow-probe-command '["a'\''; b\r\u{1b}[2K"]'"#), "{error}");
-        assert_eq!(require(&command, Some(r#"["a'; b\r\u{1b}[2K"]"#), "", || false), Ok(()));
+        assert!(
+            error.ends_with(r#"--allow-probe-command '["a'\''; b\r\u{1b}[2K"]'"#),
+            "{error}"
+        );
+        assert_eq!(
+            require(&command, Some(r#"["a'; b\r\u{1b}[2K"]"#), "", || false),
+            Ok(())
+        );
     }
 }

@@ -27,7 +27,11 @@ fn with_names(file: &[u8], names: &BTreeSet<(&str, IpAddr)>) -> Vec<u8> {
         .split_inclusive(|byte| *byte == b'\n')
         .filter(|line| !line.trim_ascii_end().ends_with(MARK.as_bytes()));
     let mut new: Vec<u8> = others.flatten().copied().collect();
-    new.extend(new.last().is_some_and(|last| *last != b'\n').then_some(b'\n'));
+    new.extend(
+        new.last()
+            .is_some_and(|last| *last != b'\n')
+            .then_some(b'\n'),
+    );
     for (name, address) in names {
         let short = name.strip_suffix(".cluster.local").unwrap_or_default();
         new.extend(format!("{address} {name} {name}. {short}{MARK}\n").bytes());
@@ -46,6 +50,9 @@ mod tests {
         assert!(joined.ends_with(b"localhost\n10.96.0.7 db.shop.svc.cluster.local db.shop.svc.cluster.local. db.shop.svc # isthmus-node\n"));
         assert_eq!(with_names(&joined, &names), joined);
         let edited = [&joined[..], b"::1 added\n"].concat();
-        assert_eq!(with_names(&edited, &[].into()), b"# caf\xe9\r\n127.0.0.1 localhost\n::1 added\n");
+        assert_eq!(
+            with_names(&edited, &[].into()),
+            b"# caf\xe9\r\n127.0.0.1 localhost\n::1 added\n"
+        );
     }
 }

@@ -30,18 +30,43 @@ pub(super) async fn run(probe: Probe, failure: &watch::Sender<Option<String>>) -
         } else {
             1
         };
-        if in_a_row >= if has_passed { probe.success_threshold } else { or(probe.failure_threshold, 3) } {
-            failure.send_replace(result.err().map(|error| format!("the probe fails: {}", chain(&*error))));
+        if in_a_row
+            >= if has_passed {
+                probe.success_threshold
+            } else {
+                or(probe.failure_threshold, 3)
+            }
+        {
+            failure.send_replace(
+                result
+                    .err()
+                    .map(|error| format!("the probe fails: {}", chain(&*error))),
+            );
         }
         sleep(seconds(or(probe.period_seconds, 10))).await;
     }
 }
 
-async fn check(Probe { tcp_socket, http_get, exec, .. }: &Probe) -> Result<(), ProbeError> {
+async fn check(
+    Probe {
+        tcp_socket,
+        http_get,
+        exec,
+        ..
+    }: &Probe,
+) -> Result<(), ProbeError> {
     if let Some(target) = tcp_socket {
         TcpStream::connect(authority(target)).await?;
     }
-    if let Some(target @ ProbeTarget { scheme, path, http_headers, .. }) = http_get {
+    if let Some(
+        target @ ProbeTarget {
+            scheme,
+            path,
+            http_headers,
+            ..
+        },
+    ) = http_get
+    {
         // As the kubelet does.
         let client = reqwest::Client::builder()
             .no_proxy()
@@ -56,13 +81,19 @@ async fn check(Probe { tcp_socket, http_get, exec, .. }: &Probe) -> Result<(), P
         );
         let request = http_headers
             .iter()
-            .fold(client.get(url), |request, header| request.header(&header.name, &header.value));
+            .fold(client.get(url), |request, header| {
+                request.header(&header.name, &header.value)
+            });
         request.send().await?.error_for_status()?;
     }
     if let Some(exec) = exec {
         let (program, arguments) = exec.command.split_first().ok_or("the command is empty")?;
-        let status =
-            Command::new(program).args(arguments).stdout(Stdio::null()).kill_on_drop(true).status().await?;
+        let status = Command::new(program)
+            .args(arguments)
+            .stdout(Stdio::null())
+            .kill_on_drop(true)
+            .status()
+            .await?;
         if !status.success() {
             return Err(format!("{program}: {status}").into());
         }
@@ -92,8 +123,7 @@ mod tests {
 
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let connect =
-            json!({"tcpSocket": {"host": "127.0.0.1", "port": socket.local_addr().unwrap().port()}});
+        let connect = json!({"tcpSocket": {"host": "127.0.0.1", "port": socket.local_addr().unwrap().port()}});
         assert!(!passes(connect.clone()).await);
         let _listener = socket.listen(1).unwrap();
         assert!(passes(connect).await);

@@ -48,11 +48,19 @@ pub(crate) fn run() -> ExitCode {
         Ok(arguments) => arguments,
         Err(output) => {
             let _closed = output.print();
-            return if output.use_stderr() { Exit::Usage } else { Exit::Success }.into();
+            return if output.use_stderr() {
+                Exit::Usage
+            } else {
+                Exit::Success
+            }
+            .into();
         }
     };
     let result = match arguments {
-        Arguments::Join { token, allow_probe_command } => tokio::runtime::Runtime::new()
+        Arguments::Join {
+            token,
+            allow_probe_command,
+        } => tokio::runtime::Runtime::new()
             .or_exit(Exit::Internal)
             .and_then(|runtime| runtime.block_on(join(&token, allow_probe_command.as_deref()))),
         Arguments::Leave => leave(),
@@ -68,11 +76,19 @@ async fn join(file: &Path, allowed_command: Option<&str>) -> Result<(), Failure>
     let token = serde_json::from_str(String::from_utf8_lossy(&text).trim_start_matches('\u{feff}'))
         .ok()
         .filter(|token: &Token| !token.gateways.is_empty());
-    let Token { machine, secret, gateways, ca, probe } =
-        token.ok_or("the file is not the output of `isthmus machine token`").or_exit(Exit::Usage)?;
+    let Token {
+        machine,
+        secret,
+        gateways,
+        ca,
+        probe,
+    } = token
+        .ok_or("the file is not the output of `isthmus machine token`")
+        .or_exit(Exit::Usage)?;
     if let Some(exec) = probe.as_ref().and_then(|probe| probe.exec.as_ref()) {
         let config = fs::read_to_string(CONFIG).unwrap_or_default();
-        consent::require(&exec.command, allowed_command, &config, consent::ask).or_exit(Exit::Usage)?;
+        consent::require(&exec.command, allowed_command, &config, consent::ask)
+            .or_exit(Exit::Usage)?;
     }
     nft("list tables")?;
     systemctl(&["daemon-reload"])?;
@@ -88,7 +104,10 @@ async fn join(file: &Path, allowed_command: Option<&str>) -> Result<(), Failure>
         create_private_dir(Path::new(DIRECTORY)).or_exit(Exit::Io)?;
         write(CA, &ca)?;
         write(RULES, "")?;
-        write(CREDENTIAL, &(start + &Alphanumeric.sample_string(&mut rand::rng(), 32)))?;
+        write(
+            CREDENTIAL,
+            &(start + &Alphanumeric.sample_string(&mut rand::rng(), 32)),
+        )?;
     }
     eprintln!("connecting to {}", gateways.join(", "));
     let config = MachineConfig { gateways, probe };
@@ -97,8 +116,12 @@ async fn join(file: &Path, allowed_command: Option<&str>) -> Result<(), Failure>
     eprintln!("starting the unit isthmus-node");
     let host = toml::Value::try_from(config).or_exit(Exit::Internal)?;
     write(CONFIG, &toml::toml! { http_listen = "127.0.0.1:15020" max_connections = 20_000 access_log = false host.machine = host }.to_string())?;
-    write_atomic(Path::new(BINARY), &fs::read("/proc/self/exe").or_exit(Exit::Io)?, 0o755)
-        .or_exit(Exit::Io)?;
+    write_atomic(
+        Path::new(BINARY),
+        &fs::read("/proc/self/exe").or_exit(Exit::Io)?,
+        0o755,
+    )
+    .or_exit(Exit::Io)?;
     update(Path::new(UNIT), include_str!("isthmus-node.service"), 0o644).or_exit(Exit::Io)?;
     systemctl(&["enable", "isthmus-node"])?;
     systemctl(&["restart", "isthmus-node"])?;
@@ -125,19 +148,20 @@ async fn authenticate(agents: &[AgentEndpoint]) -> Result<(), Failure> {
         }
         let mut client = Client::new(agent.open(None).await.or_exit(Exit::Usage)?.channel);
         let result = timeout(RETRY_TIME / 3, client.called(CalledRequest::default())).await;
-        problem = match result.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no response"))) {
-            Ok(_) => return Ok(()),
-            Err(status) if status.code() == tonic::Code::Unauthenticated => {
-                format!(
-                    "{}; it works once, so delete the WorkloadEntry and create a new token",
-                    status.message()
-                )
-            }
-            Err(status) => format!(
-                "cannot reach the agent; is the chart value ambient.machines true? {}",
-                chain(&status)
-            ),
-        };
+        problem =
+            match result.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no response"))) {
+                Ok(_) => return Ok(()),
+                Err(status) if status.code() == tonic::Code::Unauthenticated => {
+                    format!(
+                        "{}; it works once, so delete the WorkloadEntry and create a new token",
+                        status.message()
+                    )
+                }
+                Err(status) => format!(
+                    "cannot reach the agent; is the chart value ambient.machines true? {}",
+                    chain(&status)
+                ),
+            };
         sleep(RETRY_DELAY).await;
     }
     Err(Failure::new(Exit::Unavailable, problem))
@@ -149,8 +173,17 @@ fn leave() -> Result<(), Failure> {
     }
     nft(rules::REMOVE)?;
     hosts::update(&[].into()).or_exit(Exit::Io)?;
-    for path in [UNIT, CONFIG, DIRECTORY].map(Path::new).into_iter().filter(|path| path.exists()) {
-        if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.or_exit(Exit::Io)?;
+    for path in [UNIT, CONFIG, DIRECTORY]
+        .map(Path::new)
+        .into_iter()
+        .filter(|path| path.exists())
+    {
+        if path.is_dir() {
+            fs::remove_dir_all(path)
+        } else {
+            fs::remove_file(path)
+        }
+        .or_exit(Exit::Io)?;
     }
     eprintln!("this machine has left; delete its WorkloadEntry if it still exists");
     systemctl(&["daemon-reload"])
@@ -177,5 +210,9 @@ fn systemctl(arguments: &[&str]) -> Result<(), Failure> {
     if has_succeeded {
         return Ok(());
     }
-    Err(format!("`systemctl {}` failed; systemd is required", arguments.join(" "))).or_exit(Exit::Unavailable)
+    Err(format!(
+        "`systemctl {}` failed; systemd is required",
+        arguments.join(" ")
+    ))
+    .or_exit(Exit::Unavailable)
 }

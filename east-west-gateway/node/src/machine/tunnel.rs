@@ -32,10 +32,17 @@ pub(crate) struct Tunnels {
 
 impl Tunnels {
     pub(crate) fn new(config: &MachineConfig) -> Result<Self, String> {
-        let credential =
-            std::fs::read_to_string(CREDENTIAL).map_err(|error| format!("{CREDENTIAL}: {error}"))?;
-        let key = credential.rsplit_once('/').map_or(&*credential, |(_, key)| key).to_owned();
-        Ok(Self { gateways: config.gateways.clone(), key, path: PeerPath::default() })
+        let credential = std::fs::read_to_string(CREDENTIAL)
+            .map_err(|error| format!("{CREDENTIAL}: {error}"))?;
+        let key = credential
+            .rsplit_once('/')
+            .map_or(&*credential, |(_, key)| key)
+            .to_owned();
+        Ok(Self {
+            gateways: config.gateways.clone(),
+            key,
+            path: PeerPath::default(),
+        })
     }
 
     /// Whether the gateways are so far away that connections should not share the congestion window of a session.
@@ -54,19 +61,35 @@ impl Tunnels {
             gateways.extend(lookup_host(name).await.into_iter().flatten());
         }
         gateways.shuffle(&mut rand::rng());
-        let trust_domain = &proxy.pod.access.borrow().federation.trust.trust_domain.clone();
-        let (expect, first_error) =
-            (&ExpectedPeer::OneOf([gateway_id(trust_domain)].into()), OnceLock::new());
+        let trust_domain = &proxy
+            .pod
+            .access
+            .borrow()
+            .federation
+            .trust
+            .trust_domain
+            .clone();
+        let (expect, first_error) = (
+            &ExpectedPeer::OneOf([gateway_id(trust_domain)].into()),
+            OnceLock::new(),
+        );
         let dial = |address| {
             let stream = async move {
                 let started = Instant::now();
-                let stream = proxy.connect(address, TO_PEER, FirstData::Ours, STEP_TIMEOUT).await?;
+                let stream = proxy
+                    .connect(address, TO_PEER, FirstData::Ours, STEP_TIMEOUT)
+                    .await?;
                 self.path.record_round_trip(started.elapsed());
                 Ok(socket(stream))
             };
             handshake(
                 stream,
-                MtlsTarget { address, sni: TUNNEL_NAME, trust_domain, expect },
+                MtlsTarget {
+                    address,
+                    sni: TUNNEL_NAME,
+                    trust_domain,
+                    expect,
+                },
                 proxy.credentials(),
                 STEP_TIMEOUT,
                 &[],
@@ -78,26 +101,45 @@ impl Tunnels {
             }
         };
         let next = || Some((gateways.pop()?, self.path.timing().attempt_delay()));
-        let connected = race(next, |address| self.path.hedge(move || dial(address)), record).await;
+        let connected = race(
+            next,
+            |address| self.path.hedge(move || dial(address)),
+            record,
+        )
+        .await;
         let failed = |message| DialError::Connect(io::Error::other(message));
         let (_, (mut tunnel, _)) = connected.ok_or_else(|| {
-            first_error.into_inner().unwrap_or_else(|| failed("no east-west gateway has an address"))
+            first_error
+                .into_inner()
+                .unwrap_or_else(|| failed("no east-west gateway has an address"))
         })?;
 
-        let request = TunnelRequest { key: self.key.clone(), endpoint, is_tls };
+        let request = TunnelRequest {
+            key: self.key.clone(),
+            endpoint,
+            is_tls,
+        };
         let exchange = async {
             request.send(&mut tunnel).await?;
-            if is_tls { Ok(true) } else { preamble::read_reply(&mut tunnel).await }
+            if is_tls {
+                Ok(true)
+            } else {
+                preamble::read_reply(&mut tunnel).await
+            }
         };
         match timeout(STEP_TIMEOUT, exchange).await {
             Ok(Ok(true)) => Ok(Either::Right(tunnel.into())),
-            _ => Err(failed("the east-west gateway has not connected to the endpoint")),
+            _ => Err(failed(
+                "the east-west gateway has not connected to the endpoint",
+            )),
         }
     }
 }
 
 impl std::fmt::Debug for Tunnels {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Tunnels").field("gateways", &self.gateways).finish_non_exhaustive()
+        f.debug_struct("Tunnels")
+            .field("gateways", &self.gateways)
+            .finish_non_exhaustive()
     }
 }

@@ -40,7 +40,11 @@ impl Budgets {
 impl Budget {
     /// The window for the connections of a new session.
     pub(super) fn window(&self) -> u32 {
-        if self.0.available_permits() > PERMITS * 3 / 4 { LARGE_WINDOW } else { SMALL_WINDOW }
+        if self.0.available_permits() > PERMITS * 3 / 4 {
+            LARGE_WINDOW
+        } else {
+            SMALL_WINDOW
+        }
     }
 
     /// Reserves the window of one connection. Large windows leave half of the budget, so that many connections still share sessions.
@@ -48,7 +52,9 @@ impl Budget {
         if window > SMALL_WINDOW && self.0.available_permits() <= PERMITS / 2 {
             return None;
         }
-        Arc::clone(&self.0).try_acquire_many_owned(window / SMALL_WINDOW).ok()
+        Arc::clone(&self.0)
+            .try_acquire_many_owned(window / SMALL_WINDOW)
+            .ok()
     }
 }
 
@@ -61,12 +67,21 @@ mod tests {
         let budgets = Budgets::default();
         let fill = |budget: &Budget| {
             let window = budget.window();
-            (window, std::iter::from_fn(|| budget.reserve(window)).collect::<Vec<_>>())
+            (
+                window,
+                std::iter::from_fn(|| budget.reserve(window)).collect::<Vec<_>>(),
+            )
         };
-        let [large, small, none, other] = ["a/1", "a/2", "a/3", "b/1"].map(|pod| fill(&budgets.for_pod(pod)));
+        let [large, small, none, other] =
+            ["a/1", "a/2", "a/3", "b/1"].map(|pod| fill(&budgets.for_pod(pod)));
         assert_eq!(
             [&large, &small, &none, &other].map(|(window, permits)| (*window, permits.len())),
-            [(LARGE_WINDOW, 128), (SMALL_WINDOW, 1_024), (SMALL_WINDOW, 0), (LARGE_WINDOW, 128)]
+            [
+                (LARGE_WINDOW, 128),
+                (SMALL_WINDOW, 1_024),
+                (SMALL_WINDOW, 0),
+                (LARGE_WINDOW, 128)
+            ]
         );
         drop((large, small));
         assert_eq!(budgets.for_pod("a/1").window(), LARGE_WINDOW);

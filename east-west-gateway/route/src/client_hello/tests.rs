@@ -65,18 +65,32 @@ fn complete(bytes: &[u8]) -> ClientHello {
 fn fields_are_parsed() {
     let found = complete(&hello(
         0x0303,
-        Some(&[sni(b"a.b"), (0x1a1a, vec![]), alpn(&["istio", "h2"]), (43, vec![4, 3, 4, 3, 3])]),
+        Some(&[
+            sni(b"a.b"),
+            (0x1a1a, vec![]),
+            alpn(&["istio", "h2"]),
+            (43, vec![4, 3, 4, 3, 3]),
+        ]),
     ));
     assert_eq!(found.server_name.as_deref(), Some("a.b"));
-    assert_eq!(found.alpn, [Box::from(*b"istio") as Box<[u8]>, Box::from(*b"h2")]);
+    assert_eq!(
+        found.alpn,
+        [Box::from(*b"istio") as Box<[u8]>, Box::from(*b"h2")]
+    );
     assert_eq!(found.tls_version, TlsVersion::Tls13);
 }
 
 #[test]
 fn extensions_are_optional() {
     let found = complete(&hello(0x0303, None));
-    assert_eq!((found.server_name, found.alpn.len(), found.tls_version), (None, 0, TlsVersion::Tls12));
-    assert_eq!(complete(&hello(0x0303, Some(&[]))).tls_version, TlsVersion::Tls12);
+    assert_eq!(
+        (found.server_name, found.alpn.len(), found.tls_version),
+        (None, 0, TlsVersion::Tls12)
+    );
+    assert_eq!(
+        complete(&hello(0x0303, Some(&[]))).tls_version,
+        TlsVersion::Tls12
+    );
 }
 
 #[test]
@@ -112,13 +126,25 @@ fn server_name_length_is_limited() {
 
 #[test]
 fn invalid_hellos_are_rejected() {
-    let two_names = (0, vec16(&[[&[0], &*vec16(b"a")].concat(), [&[0], &*vec16(b"b")].concat()].concat()));
+    let two_names = (
+        0,
+        vec16(
+            &[
+                [&[0], &*vec16(b"a")].concat(),
+                [&[0], &*vec16(b"b")].concat(),
+            ]
+            .concat(),
+        ),
+    );
     let other_kind = (0, vec16(&[&[1], &*vec16(b"a")].concat()));
     let malformed = |flaw| HelloError::Malformed(flaw);
     let extension = |extension: (u16, Vec<u8>)| hello(0x0303, Some(&[extension]));
     let cases: Vec<(Vec<u8>, HelloError)> = vec![
         (b"GET / HTTP/1.1\r\n\r\n".to_vec(), HelloError::PlainHttp),
-        (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), HelloError::PlainHttp),
+        (
+            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),
+            HelloError::PlainHttp,
+        ),
         // SSLv2-compatible hello: a two-byte length with the high bit, message type 1, version 3.1.
         (vec![0x80, 0x2e, 0x01, 0x03, 0x01], HelloError::NotTls),
         (b"SSH-2.0-x\r\n".to_vec(), HelloError::PlainHttp),
@@ -129,19 +155,34 @@ fn invalid_hellos_are_rejected() {
         (vec![22, 3, 1, 0, 0], malformed(Flaw::EmptyRecord)),
         (vec![22, 3, 1, 0, 1, 2], malformed(Flaw::OtherMessage)),
         (vec![22, 3, 1, 0x40, 1], HelloError::TooLong),
-        (vec![22, 3, 1, 0, 4, 1, 0xff, 0xff, 0xff], HelloError::TooLong),
-        ([&[22, 3, 1, 0, 1, 1][..], &[21]].concat(), malformed(Flaw::OtherRecord)),
+        (
+            vec![22, 3, 1, 0, 4, 1, 0xff, 0xff, 0xff],
+            HelloError::TooLong,
+        ),
+        (
+            [&[22, 3, 1, 0, 1, 1][..], &[21]].concat(),
+            malformed(Flaw::OtherRecord),
+        ),
         (extension(sni(b"")), malformed(Flaw::ServerName)),
-        (extension(sni("bücher".as_bytes())), malformed(Flaw::ServerName)),
+        (
+            extension(sni("bücher".as_bytes())),
+            malformed(Flaw::ServerName),
+        ),
         (extension(sni(b"\xff")), malformed(Flaw::ServerName)),
         (extension(two_names), malformed(Flaw::ServerName)),
         (extension(other_kind), malformed(Flaw::ServerName)),
-        (extension((0, vec![0, 9, 0, 0, 1, b'a'])), malformed(Flaw::Length)),
+        (
+            extension((0, vec![0, 9, 0, 0, 1, b'a'])),
+            malformed(Flaw::Length),
+        ),
         (extension(alpn(&[])), malformed(Flaw::Alpn)),
         (extension(alpn(&[""])), malformed(Flaw::Alpn)),
         (extension((43, vec![])), malformed(Flaw::Length)),
         (extension((43, vec![3, 3, 4, 3])), malformed(Flaw::Length)),
-        (hello(0x0303, Some(&[sni(b"a"), sni(b"a")])), malformed(Flaw::RepeatedExtension)),
+        (
+            hello(0x0303, Some(&[sni(b"a"), sni(b"a")])),
+            malformed(Flaw::RepeatedExtension),
+        ),
         (records(&message(&[3, 3]), 99), malformed(Flaw::Length)),
     ];
     for (bytes, error) in cases {
@@ -151,7 +192,10 @@ fn invalid_hellos_are_rejected() {
 
 #[test]
 fn size_of_records_does_not_matter() {
-    let whole = hello(0x0303, Some(&[sni(b"a.b"), alpn(&["istio"]), (0x4a4a, vec![9; 16_000])]));
+    let whole = hello(
+        0x0303,
+        Some(&[sni(b"a.b"), alpn(&["istio"]), (0x4a4a, vec![9; 16_000])]),
+    );
     let expected = complete(&whole);
     let message = &whole[5..];
     for size in [4, 5, 100, MAX_RECORD - 1] {
@@ -166,8 +210,14 @@ fn size_of_records_does_not_matter() {
 
 #[test]
 fn hello_in_several_records_is_accepted_up_to_the_limit() {
-    assert!(matches!(parse(&records(&hello_message(20_000), MAX_RECORD)), Ok(Progress::Complete(_))));
-    assert_eq!(parse(&records(&hello_message(MAX_HELLO), MAX_RECORD)), Err(HelloError::TooLong));
+    assert!(matches!(
+        parse(&records(&hello_message(20_000), MAX_RECORD)),
+        Ok(Progress::Complete(_))
+    ));
+    assert_eq!(
+        parse(&records(&hello_message(MAX_HELLO), MAX_RECORD)),
+        Err(HelloError::TooLong)
+    );
 }
 
 fn hello_message(filler: usize) -> Vec<u8> {

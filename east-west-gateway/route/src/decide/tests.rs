@@ -40,13 +40,20 @@ fn config() -> GatewayConfig {
         (PROXIED, route(&["east"], true)),
         (HIDDEN, route(&["west"], true)),
     ];
-    let domain = |name: &str| (format!("{name}.lab").parse().unwrap(), name.parse().unwrap());
+    let domain = |name: &str| {
+        (
+            format!("{name}.lab").parse().unwrap(),
+            name.parse().unwrap(),
+        )
+    };
     GatewayConfig {
         trust: Trust {
             cluster_domains: ["east", "west", "south"].map(domain).into(),
             ..gateway_config("west").trust
         },
-        ingress: ingress.map(|(name, route)| (sni::parse(name).unwrap().0, route)).into(),
+        ingress: ingress
+            .map(|(name, route)| (sni::parse(name).unwrap().0, route))
+            .into(),
         ..gateway_config("west")
     }
 }
@@ -71,13 +78,25 @@ fn hello_is_forwarded_terminated_or_refused() {
         (Some(PROXIED), &["h2"], RefusalReason::WrongAlpn),
         (Some("example.com"), &["istio"], RefusalReason::InvalidName),
         (Some(&subset), &["istio"], RefusalReason::UnknownSubset),
-        (Some(&ECHO.replace("8080", "8081")), &["istio"], RefusalReason::UnknownName),
-        (Some(&ECHO.replace("echo", "absent")), &["istio"], RefusalReason::UnknownName),
+        (
+            Some(&ECHO.replace("8080", "8081")),
+            &["istio"],
+            RefusalReason::UnknownName,
+        ),
+        (
+            Some(&ECHO.replace("echo", "absent")),
+            &["istio"],
+            RefusalReason::UnknownName,
+        ),
         (Some(HIDDEN), &["istio"], RefusalReason::NotExportedToCaller),
         (Some("outbound_.x"), &["istio"], RefusalReason::InvalidName),
     ];
     for (name, alpn, reason) in refused {
-        assert_eq!(decide(&config, &hello(name, alpn), 0), Decision::Refuse(reason), "{name:?} {alpn:?}");
+        assert_eq!(
+            decide(&config, &hello(name, alpn), 0),
+            Decision::Refuse(reason),
+            "{name:?} {alpn:?}"
+        );
         assert!(reason.is_hidden(), "{reason:?}");
     }
     for alpn in MESH_ALPN {
@@ -89,8 +108,13 @@ fn hello_is_forwarded_terminated_or_refused() {
     }
     // The scope is checked after authentication.
     let (target, subset) = sni::parse(SECRET).unwrap();
-    assert_eq!(decide(&config, &hello(Some(SECRET), &["istio"]), 0), Decision::Terminate { target, subset });
-    let Decision::Relay { target, endpoints } = decide(&config, &hello(Some(PROXIED), &["istio"]), 0) else {
+    assert_eq!(
+        decide(&config, &hello(Some(SECRET), &["istio"]), 0),
+        Decision::Terminate { target, subset }
+    );
+    let Decision::Relay { target, endpoints } =
+        decide(&config, &hello(Some(PROXIED), &["istio"]), 0)
+    else {
         panic!("an end-to-end service is forwarded");
     };
     assert_eq!((target.sni().as_str(), endpoints.len()), (PROXIED, 1));
@@ -99,8 +123,14 @@ fn hello_is_forwarded_terminated_or_refused() {
 #[test]
 fn old_tls_version_is_refused_for_any_name() {
     for name in [ECHO, PROXIED, "example.com"] {
-        let old = ClientHello { tls_version: TlsVersion::Unsupported, ..hello(Some(name), &["istio"]) };
-        assert_eq!(decide(&config(), &old, 0), Decision::Refuse(RefusalReason::OldVersion));
+        let old = ClientHello {
+            tls_version: TlsVersion::Unsupported,
+            ..hello(Some(name), &["istio"])
+        };
+        assert_eq!(
+            decide(&config(), &old, 0),
+            Decision::Refuse(RefusalReason::OldVersion)
+        );
     }
 }
 
@@ -111,13 +141,33 @@ fn client_is_authorized_by_cluster_and_identity() {
         (ECHO, "spiffe://east.lab/isthmus/gateway", Ok("east")),
         (ECHO, "spiffe://east.lab/ns/demo/sa/client", Ok("east")),
         (ECHO, "spiffe://west.lab/ns/demo/sa/client", Ok("west")),
-        (ECHO, "spiffe://east.lab/isthmus/agent", Err(RefusalReason::NotAWorkload)),
-        (ECHO, "spiffe://east.lab/isthmus/gateway/x", Err(RefusalReason::NotAWorkload)),
-        (ECHO, "spiffe://lab/isthmus/agent/east", Err(RefusalReason::UnknownCallerDomain)),
-        (ECHO, "spiffe://partner/ns/demo/sa/client", Err(RefusalReason::UnknownCallerDomain)),
+        (
+            ECHO,
+            "spiffe://east.lab/isthmus/agent",
+            Err(RefusalReason::NotAWorkload),
+        ),
+        (
+            ECHO,
+            "spiffe://east.lab/isthmus/gateway/x",
+            Err(RefusalReason::NotAWorkload),
+        ),
+        (
+            ECHO,
+            "spiffe://lab/isthmus/agent/east",
+            Err(RefusalReason::UnknownCallerDomain),
+        ),
+        (
+            ECHO,
+            "spiffe://partner/ns/demo/sa/client",
+            Err(RefusalReason::UnknownCallerDomain),
+        ),
         (SECRET, "spiffe://south.lab/isthmus/gateway", Ok("south")),
         (SECRET, "spiffe://west.lab/isthmus/gateway", Ok("west")),
-        (SECRET, "spiffe://east.lab/isthmus/gateway", Err(RefusalReason::NotExportedToCaller)),
+        (
+            SECRET,
+            "spiffe://east.lab/isthmus/gateway",
+            Err(RefusalReason::NotExportedToCaller),
+        ),
         (
             "outbound_.1_._.absent.demo.svc.clusterset.local",
             "spiffe://east.lab/isthmus/gateway",
@@ -125,8 +175,16 @@ fn client_is_authorized_by_cluster_and_identity() {
         ),
     ];
     for (name, caller, expected) in cases {
-        let found = authorize(&config, &sni::parse(name).unwrap().0, &caller.parse().unwrap());
-        assert_eq!(found.map(|route| route.cluster.as_str()), expected, "{caller} calls {name}");
+        let found = authorize(
+            &config,
+            &sni::parse(name).unwrap().0,
+            &caller.parse().unwrap(),
+        );
+        assert_eq!(
+            found.map(|route| route.cluster.as_str()),
+            expected,
+            "{caller} calls {name}"
+        );
         assert!(expected.map_or_else(RefusalReason::is_hidden, |_| true));
     }
 }
@@ -136,28 +194,51 @@ fn forwarded_connection_is_closed_when_the_export_ends() {
     let mut config = config();
     let (target, _) = sni::parse(PROXIED).unwrap();
     assert_eq!(check_relayed(&config, &target), Ok(()));
-    config.ingress.insert(target.clone(), route(&["west"], true));
-    assert_eq!(check_relayed(&config, &target), Err(RefusalReason::NotExportedToCaller));
-    config.ingress.insert(target.clone(), route(&["east"], false));
+    config
+        .ingress
+        .insert(target.clone(), route(&["west"], true));
+    assert_eq!(
+        check_relayed(&config, &target),
+        Err(RefusalReason::NotExportedToCaller)
+    );
+    config
+        .ingress
+        .insert(target.clone(), route(&["east"], false));
     assert_eq!(check_relayed(&config, &target), Ok(()));
     config.ingress.remove(&target);
-    assert_eq!(check_relayed(&config, &target), Err(RefusalReason::UnknownName));
+    assert_eq!(
+        check_relayed(&config, &target),
+        Err(RefusalReason::UnknownName)
+    );
 }
 
 #[test]
 fn only_gateways_of_the_clusterset_may_send_health_checks() {
     let config = config();
-    assert_eq!(decide(&config, &hello(Some(PROBE_NAME), &["istio"]), 0), Decision::Probe);
+    assert_eq!(
+        decide(&config, &hello(Some(PROBE_NAME), &["istio"]), 0),
+        Decision::Probe
+    );
     assert_eq!(
         decide(&config, &hello(Some(PROBE_NAME), &["h2"]), 0),
         Decision::Refuse(RefusalReason::WrongAlpn)
     );
     for (caller, expected) in [
         ("spiffe://east.lab/isthmus/gateway", Ok(())),
-        ("spiffe://east.lab/ns/demo/sa/echo", Err(RefusalReason::UnknownName)),
-        ("spiffe://partner.example/isthmus/gateway", Err(RefusalReason::UnknownCallerDomain)),
+        (
+            "spiffe://east.lab/ns/demo/sa/echo",
+            Err(RefusalReason::UnknownName),
+        ),
+        (
+            "spiffe://partner.example/isthmus/gateway",
+            Err(RefusalReason::UnknownCallerDomain),
+        ),
     ] {
-        assert_eq!(authorize_probe(&config, &caller.parse().unwrap()), expected, "{caller}");
+        assert_eq!(
+            authorize_probe(&config, &caller.parse().unwrap()),
+            expected,
+            "{caller}"
+        );
     }
 }
 
@@ -166,11 +247,21 @@ fn policies_decide_about_clients() {
     let mut config = config();
     let (target, _) = sni::parse(ECHO).unwrap();
     let shop = ClientIdentity::Principal(Glob::Prefix("east.lab/ns/shop/".to_owned()));
-    let rule = vec![ClientCondition { clients: vec![shop], is_negated: false }];
+    let rule = vec![ClientCondition {
+        clients: vec![shop],
+        is_negated: false,
+    }];
     config.ingress.get_mut(&target).unwrap().clients.allow = vec![vec![rule]];
     let authorize = |id: &str| authorize(&config, &target, &id.parse().unwrap()).map(drop);
     assert_eq!(authorize("spiffe://east.lab/ns/shop/sa/web"), Ok(()));
-    for client in ["spiffe://east.lab/ns/demo/sa/web", "spiffe://east.lab/isthmus/gateway"] {
-        assert_eq!(authorize(client), Err(RefusalReason::PolicyDenied), "{client}");
+    for client in [
+        "spiffe://east.lab/ns/demo/sa/web",
+        "spiffe://east.lab/isthmus/gateway",
+    ] {
+        assert_eq!(
+            authorize(client),
+            Err(RefusalReason::PolicyDenied),
+            "{client}"
+        );
     }
 }

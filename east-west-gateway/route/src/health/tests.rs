@@ -14,13 +14,22 @@ fn one_connection_at_a_time_retries_with_back_off() {
         if target.health(now) == TargetHealth::RetryDue {
             retries.push(now);
             target.begin_retry(now);
-            assert!(target.health(now) > TargetHealth::RetryDue, "others do not retry");
+            assert!(
+                target.health(now) > TargetHealth::RetryDue,
+                "others do not retry"
+            );
             target.record_failure(Failure::NoResponse, now);
         }
     }
     let pauses: Vec<Duration> = retries.windows(2).map(|pair| pair[1] - pair[0]).collect();
-    assert_eq!(pauses[..5], [ms(500), ms(1_000), ms(2_000), ms(4_000), ms(5_000)]);
-    assert!(pauses[5..].iter().all(|pause| *pause == ms(5_000)), "{pauses:?}");
+    assert_eq!(
+        pauses[..5],
+        [ms(500), ms(1_000), ms(2_000), ms(4_000), ms(5_000)]
+    );
+    assert!(
+        pauses[5..].iter().all(|pause| *pause == ms(5_000)),
+        "{pauses:?}"
+    );
 }
 
 #[test]
@@ -29,7 +38,10 @@ fn recovered_target_gets_traffic_unless_it_fails_repeatedly() {
     assert_eq!(target.health(ms(1)), TargetHealth::LastResort);
     assert_eq!(target.failure(), Some((Failure::Refused, ms(0))));
     target.record_success(ms(2));
-    assert_eq!((target.health(ms(2)), target.failure()), (TargetHealth::Healthy, None));
+    assert_eq!(
+        (target.health(ms(2)), target.failure()),
+        (TargetHealth::Healthy, None)
+    );
     // The second ejection ends at once as well.
     target.record_failure(Failure::Refused, ms(10));
     target.record_success(ms(20));
@@ -49,7 +61,10 @@ fn short_stall_leaves_a_target_as_last_resort() {
     let mut target = FailedTarget::new(Failure::NoResponse, ms(0));
     assert_eq!(target.health(ms(1)), TargetHealth::LastResort);
     target.record_failure(Failure::NoResponse, UNRESPONSIVE_AFTER);
-    assert_eq!(target.health(UNRESPONSIVE_AFTER), TargetHealth::Unresponsive);
+    assert_eq!(
+        target.health(UNRESPONSIVE_AFTER),
+        TargetHealth::Unresponsive
+    );
     // The third ejection outlasts a success, but the target is usable.
     for at in [4_000, 5_000] {
         target.record_success(ms(at));

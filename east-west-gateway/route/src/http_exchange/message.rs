@@ -72,25 +72,43 @@ impl Message {
     }
 
     fn read_line(&mut self, bytes: &mut &[u8], kind: Kind) -> Option<Step> {
-        let length = bytes.iter().position(|byte| *byte == b'\n').map_or(bytes.len(), |end| end + 1);
+        let length = bytes
+            .iter()
+            .position(|byte| *byte == b'\n')
+            .map_or(bytes.len(), |end| end + 1);
         if self.line.len() + length > MAX_LINE {
             return None;
         }
         self.line.extend_from_slice(bytes.split_off(..length)?);
-        let Some(line) = self.line.strip_suffix(b"\n") else { return Some(self.step) };
+        let Some(line) = self.line.strip_suffix(b"\n") else {
+            return Some(self.step);
+        };
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         let next = match self.step {
             Step::StartLine if kind == Kind::Request => {
                 self.response_kind = Some(parse_request_line(line)?);
-                Step::Headers { status: None, framing: None }
+                Step::Headers {
+                    status: None,
+                    framing: None,
+                }
             }
             Step::StartLine => {
-                let rest = line.strip_prefix(b"HTTP/1.1 ").or_else(|| line.strip_prefix(b"HTTP/1.0 "))?;
+                let rest = line
+                    .strip_prefix(b"HTTP/1.1 ")
+                    .or_else(|| line.strip_prefix(b"HTTP/1.0 "))?;
                 let status = parse_number(rest.split(|byte| *byte == b' ').next()?, 10)?;
-                Step::Headers { status: Some(status), framing: None }
+                Step::Headers {
+                    status: Some(status),
+                    framing: None,
+                }
             }
-            Step::Headers { status, framing } if line.is_empty() => begin_body(kind, status, framing)?,
-            Step::Headers { status, mut framing } => {
+            Step::Headers { status, framing } if line.is_empty() => {
+                begin_body(kind, status, framing)?
+            }
+            Step::Headers {
+                status,
+                mut framing,
+            } => {
                 apply_header(line, &mut framing)?;
                 Step::Headers { status, framing }
             }
@@ -111,13 +129,19 @@ impl Message {
 /// Skips up to `count` bytes, and returns how many were missing.
 fn skip(bytes: &mut &[u8], count: u64) -> u64 {
     let missing = count.saturating_sub(bytes.len() as u64);
-    *bytes = bytes.get(usize::try_from(count).unwrap_or(usize::MAX)..).unwrap_or_default();
+    *bytes = bytes
+        .get(usize::try_from(count).unwrap_or(usize::MAX)..)
+        .unwrap_or_default();
     missing
 }
 
 /// Returns the kind of the response.
 fn parse_request_line(line: &[u8]) -> Option<Kind> {
-    match line.strip_suffix(b" HTTP/1.1")?.split(|byte| *byte == b' ').next()? {
+    match line
+        .strip_suffix(b" HTTP/1.1")?
+        .split(|byte| *byte == b' ')
+        .next()?
+    {
         b"CONNECT" => None,
         b"HEAD" => Some(Kind::ResponseToHead),
         _ => Some(Kind::Response),
@@ -127,9 +151,12 @@ fn parse_request_line(line: &[u8]) -> Option<Kind> {
 fn apply_header(line: &[u8], framing: &mut Option<Framing>) -> Option<()> {
     let mut parts = line.splitn(2, |byte| *byte == b':');
     let (name, value) = (parts.next()?, parts.next()?);
-    let is = |text: &[u8], expected: &str| text.trim_ascii().eq_ignore_ascii_case(expected.as_bytes());
-    let closes =
-        is(name, "connection") && value.split(|byte| *byte == b',').any(|option| is(option, "close"));
+    let is =
+        |text: &[u8], expected: &str| text.trim_ascii().eq_ignore_ascii_case(expected.as_bytes());
+    let closes = is(name, "connection")
+        && value
+            .split(|byte| *byte == b',')
+            .any(|option| is(option, "close"));
     if closes || name.iter().any(u8::is_ascii_whitespace) {
         return None;
     }
@@ -140,7 +167,11 @@ fn apply_header(line: &[u8], framing: &mut Option<Framing>) -> Option<()> {
     } else {
         return Some(());
     };
-    if *framing.get_or_insert(declared) == declared { Some(()) } else { None }
+    if *framing.get_or_insert(declared) == declared {
+        Some(())
+    } else {
+        None
+    }
 }
 
 fn begin_body(kind: Kind, status: Option<u64>, framing: Option<Framing>) -> Option<Step> {
@@ -159,6 +190,8 @@ fn begin_body(kind: Kind, status: Option<u64>, framing: Option<Framing>) -> Opti
 }
 
 fn parse_number(text: &[u8], radix: u32) -> Option<u64> {
-    let digits = str::from_utf8(text.trim_ascii()).ok().filter(|digits| !digits.starts_with('+'))?;
+    let digits = str::from_utf8(text.trim_ascii())
+        .ok()
+        .filter(|digits| !digits.starts_with('+'))?;
     u64::from_str_radix(digits, radix).ok()
 }

@@ -17,7 +17,10 @@ fn target(port: u16, weight: u32) -> Target {
 
 fn listener(groups: &[&[(u16, u32)]]) -> EgressListener {
     let group = |targets: &&[(u16, u32)]| TargetGroup {
-        targets: targets.iter().map(|(port, weight)| target(*port, *weight)).collect(),
+        targets: targets
+            .iter()
+            .map(|(port, weight)| target(*port, *weight))
+            .collect(),
     };
     EgressListener {
         vip: vec![],
@@ -57,8 +60,14 @@ fn ejected_targets_come_last_or_are_left_out() {
         _ => TargetHealth::Healthy,
     };
     for random in 0..50 {
-        assert_eq!(ports(&targets(&port, at_random(random), 16, health)), [1, 4, 2, 5]);
-        assert_eq!(ports(&targets(&port, at_random(random), 3, health)), [1, 4, 2]);
+        assert_eq!(
+            ports(&targets(&port, at_random(random), 16, health)),
+            [1, 4, 2, 5]
+        );
+        assert_eq!(
+            ports(&targets(&port, at_random(random), 3, health)),
+            [1, 4, 2]
+        );
     }
     let no_response = |_: &Target| TargetHealth::Unresponsive;
     assert!(
@@ -73,7 +82,10 @@ fn groups_are_tried_in_order() {
     for random in 0..200 {
         let order = ports(&targets(&port, at_random(random), 16, healthy));
         assert_eq!(order.len(), 4);
-        assert!(order[..2].contains(&1) && order[..2].contains(&2), "{order:?}");
+        assert!(
+            order[..2].contains(&1) && order[..2].contains(&2),
+            "{order:?}"
+        );
         assert_eq!(order[2..], [3, 4]);
     }
 }
@@ -96,7 +108,10 @@ fn first_target_is_chosen_by_weight() {
     }
     for (port, expected) in [(1, 2_000), (2, 6_000), (3, 12_000)] {
         let found = counts[&port];
-        assert!(found.abs_diff(expected) < 500, "{port}: {found}, not about {expected}");
+        assert!(
+            found.abs_diff(expected) < 500,
+            "{port}: {found}, not about {expected}"
+        );
     }
 }
 
@@ -110,7 +125,9 @@ fn shares_of_a_spill_over_hold_for_connections_and_for_flows() {
     for choice in choices {
         let mut counts = BTreeMap::new();
         for number in 0..20_000 {
-            *counts.entry(ports(&targets(&port, choice(number), 1, healthy))[0]).or_insert(0_u32) += 1;
+            *counts
+                .entry(ports(&targets(&port, choice(number), 1, healthy))[0])
+                .or_insert(0_u32) += 1;
         }
         assert_eq!(counts.len(), first.len());
         for (port, weight) in first {
@@ -125,17 +142,28 @@ fn client_keeps_its_target_while_it_is_healthy() {
     for last in 0..50 {
         let client = ClientKey::of([10, 0, 0, last].into());
         let order = |port: &EgressListener, health: fn(&Target) -> TargetHealth| {
-            ports(&targets(port, Choice::new(rand(), Some(client)), 16, health))
+            ports(&targets(
+                port,
+                Choice::new(rand(), Some(client)),
+                16,
+                health,
+            ))
         };
         let order_when_healthy = order(&both, healthy);
         assert_eq!((order_when_healthy.len(), order_when_healthy[2]), (3, 3));
-        assert_eq!(order(&both, healthy), order_when_healthy, "independent of the random number");
+        assert_eq!(
+            order(&both, healthy),
+            order_when_healthy,
+            "independent of the random number"
+        );
         let first_fails = |target: &Target| match target.address.port() {
             1 => TargetHealth::Unresponsive,
             _ => TargetHealth::Healthy,
         };
         assert_eq!(order(&both, first_fails), [2, 3]);
-        let all = (1..=9).map(|port| SocketAddr::from(([127, 0, 0, 1], port))).collect();
+        let all = (1..=9)
+            .map(|port| SocketAddr::from(([127, 0, 0, 1], port)))
+            .collect();
         let endpoint = || endpoints(&all, Choice::new(rand(), Some(client)), 1);
         assert_eq!(endpoint(), endpoint());
     }
@@ -143,7 +171,9 @@ fn client_keeps_its_target_while_it_is_healthy() {
 
 #[test]
 fn endpoints_are_equally_likely_at_every_position() {
-    let all: BTreeSet<SocketAddr> = (1..=5).map(|port| SocketAddr::from(([127, 0, 0, 1], port))).collect();
+    let all: BTreeSet<SocketAddr> = (1..=5)
+        .map(|port| SocketAddr::from(([127, 0, 0, 1], port)))
+        .collect();
     let mut counts = BTreeMap::new();
     for random in 0..20_000_u64 {
         for (rank, endpoint) in endpoints(&all, at_random(random), 3).iter().enumerate() {
@@ -152,7 +182,10 @@ fn endpoints_are_equally_likely_at_every_position() {
     }
     assert_eq!(counts.len(), 15);
     for (key, found) in counts {
-        assert!(found.abs_diff(4_000) < 400, "{key:?}: {found}, not about 4000");
+        assert!(
+            found.abs_diff(4_000) < 400,
+            "{key:?}: {found}, not about 4000"
+        );
     }
 }
 

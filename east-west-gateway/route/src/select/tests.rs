@@ -53,43 +53,72 @@ fn select(route: &ExportedPort, subset: &str, random: u64) -> (bool, Vec<u16>) {
 
 fn selector(id: u64, account: Option<&str>, version: Option<&str>) -> String {
     let labels = version.map(labels).unwrap_or_default();
-    EndpointSelector::new(EndpointId(id), identity(account).as_ref()).within(labels.iter()).to_string()
+    EndpointSelector::new(EndpointId(id), identity(account).as_ref())
+        .within(labels.iter())
+        .to_string()
 }
 
-const MIXED: [Pod; 4] =
-    [(1, Some("web"), "v1"), (2, Some("web"), "v2"), (3, Some("other"), "v1"), (4, None, "v3")];
+const MIXED: [Pod; 4] = [
+    (1, Some("web"), "v1"),
+    (2, Some("web"), "v2"),
+    (3, Some("other"), "v1"),
+    (4, None, "v3"),
+];
 
 #[test]
 fn selected_endpoint_decides_the_mtls_mode() {
     let route = route(&MIXED);
-    assert_eq!(select(&route, &selector(1, Some("web"), None), 0), (true, vec![1, 2]));
-    assert_eq!(select(&route, &selector(3, Some("other"), None), 0), (true, vec![3]));
-    assert_eq!(select(&route, &selector(4, None, None), 0), (false, vec![4]));
+    assert_eq!(
+        select(&route, &selector(1, Some("web"), None), 0),
+        (true, vec![1, 2])
+    );
+    assert_eq!(
+        select(&route, &selector(3, Some("other"), None), 0),
+        (true, vec![3])
+    );
+    assert_eq!(
+        select(&route, &selector(4, None, None), 0),
+        (false, vec![4])
+    );
 }
 
 #[test]
 fn unknown_endpoint_is_replaced_within_its_identity_and_subset() {
     let route = route(&MIXED);
-    assert_eq!(select(&route, &selector(9, Some("web"), Some("v1")), 0), (true, vec![1]));
+    assert_eq!(
+        select(&route, &selector(9, Some("web"), Some("v1")), 0),
+        (true, vec![1])
+    );
     assert_eq!(
         select(&route, &selector(2, Some("web"), Some("v1")), 0),
         (true, vec![1]),
         "its labels have changed"
     );
-    assert_eq!(select(&route, &selector(9, Some("web"), Some("v9")), 0), (false, vec![]));
+    assert_eq!(
+        select(&route, &selector(9, Some("web"), Some("v9")), 0),
+        (false, vec![])
+    );
     let unknown = selector(9, Some("web"), None);
     assert!((1..20).all(|random| select(&route, &unknown, random) == select(&route, &unknown, 0)));
 }
 
 #[test]
 fn gateway_terminates_mtls_if_the_client_knows_no_identity() {
-    assert_eq!(select(&route(&MIXED[..1]), &selector(9, None, None), 0), (false, vec![1]));
+    assert_eq!(
+        select(&route(&MIXED[..1]), &selector(9, None, None), 0),
+        (false, vec![1])
+    );
 }
 
 #[test]
 fn exact_selector_has_no_substitute() {
-    let exact =
-        |id| EndpointSelector { labels: None, ..EndpointSelector::new(EndpointId(id), None) }.to_string();
+    let exact = |id| {
+        EndpointSelector {
+            labels: None,
+            ..EndpointSelector::new(EndpointId(id), None)
+        }
+        .to_string()
+    };
     let route = route(&[(1, None, "v1"), (2, None, "v1")]);
     assert_eq!(select(&route, &exact(2), 0), (false, vec![2]));
     assert_eq!(select(&route, &exact(9), 0), (false, vec![]));
@@ -98,7 +127,11 @@ fn exact_selector_has_no_substitute() {
 #[test]
 fn client_without_a_selector_reaches_all_endpoints_in_their_mode() {
     let route = route(&MIXED);
-    let firsts =
-        (0..100).map(|random| select(&route, "", random)).map(|(is_relayed, order)| (order[0], is_relayed));
-    assert_eq!(firsts.collect::<BTreeSet<_>>(), [(1, true), (2, true), (3, true), (4, false)].into());
+    let firsts = (0..100)
+        .map(|random| select(&route, "", random))
+        .map(|(is_relayed, order)| (order[0], is_relayed));
+    assert_eq!(
+        firsts.collect::<BTreeSet<_>>(),
+        [(1, true), (2, true), (3, true), (4, false)].into()
+    );
 }

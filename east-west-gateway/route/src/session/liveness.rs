@@ -63,9 +63,11 @@ impl PendingPing {
         let is_reachable = elapsed.contact < waited.min(PING_INTERVAL + timing.attempt_delay());
         self.reachable_after = is_reachable.then(|| self.reachable_after.unwrap_or(waited));
         // TCP doubles its timeout. After an outage, its next retransmission can take as long as the outage.
-        let has_retransmitted =
-            self.reachable_after.is_some_and(|outage| waited >= outage * 2 + timing.round_trip);
-        if (has_retransmitted && elapsed.received >= timing.silence_limit()) || waited >= MAX_OUTAGE {
+        let has_retransmitted = self
+            .reachable_after
+            .is_some_and(|outage| waited >= outage * 2 + timing.round_trip);
+        if (has_retransmitted && elapsed.received >= timing.silence_limit()) || waited >= MAX_OUTAGE
+        {
             Liveness::Dead
         } else if waited >= timing.attempt_delay() {
             Liveness::Stalled
@@ -79,7 +81,10 @@ impl PendingPing {
 mod tests {
     use super::*;
 
-    const TIMING: Timing = Timing { round_trip: ms(80), slowest: ms(80) };
+    const TIMING: Timing = Timing {
+        round_trip: ms(80),
+        slowest: ms(80),
+    };
 
     const fn ms(millis: u64) -> Duration {
         Duration::from_millis(millis)
@@ -90,7 +95,15 @@ mod tests {
         let mut ping = PendingPing::default();
         (1_000..400_000).step_by(250).find(|&now| {
             let (pinged, contact) = (ms(now - 1_000), ms(if now < outage_ms { now } else { 100 }));
-            ping.judge(Elapsed { received: ms(now), sent: pinged, pinged, contact }, TIMING) == state
+            ping.judge(
+                Elapsed {
+                    received: ms(now),
+                    sent: pinged,
+                    pinged,
+                    contact,
+                },
+                TIMING,
+            ) == state
         })
     }
 
@@ -108,16 +121,35 @@ mod tests {
 
     #[test]
     fn session_with_a_queued_ping_is_alive_while_it_receives_data() {
-        let elapsed = Elapsed { pinged: ms(900_000), received: ms(300), ..Elapsed::default() };
-        assert_eq!(PendingPing::default().judge(elapsed, TIMING), Liveness::Responsive);
+        let elapsed = Elapsed {
+            pinged: ms(900_000),
+            received: ms(300),
+            ..Elapsed::default()
+        };
+        assert_eq!(
+            PendingPing::default().judge(elapsed, TIMING),
+            Liveness::Responsive
+        );
     }
 
     #[test]
     fn session_that_is_busy_in_both_directions_is_not_pinged() {
-        let busy = Elapsed { pinged: ms(60_000), ..Elapsed::default() };
+        let busy = Elapsed {
+            pinged: ms(60_000),
+            ..Elapsed::default()
+        };
         assert!(!busy.needs_ping(true));
-        assert!(Elapsed { sent: ms(1_000), ..busy }.needs_ping(false));
-        let quiet = Elapsed { received: ms(200), ..Elapsed::default() };
+        assert!(
+            Elapsed {
+                sent: ms(1_000),
+                ..busy
+            }
+            .needs_ping(false)
+        );
+        let quiet = Elapsed {
+            received: ms(200),
+            ..Elapsed::default()
+        };
         assert!(quiet.needs_ping(true) && !quiet.needs_ping(false));
     }
 }

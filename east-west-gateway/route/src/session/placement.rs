@@ -34,7 +34,10 @@ pub struct Candidate {
 pub fn place(sessions: &[Candidate], needs_own_sessions: bool, turn: usize) -> Option<usize> {
     let gateways = preferred_gateways(sessions);
     let gateway = *gateways.iter().nth(turn.checked_rem(gateways.len())?)?;
-    let mut usable = sessions.iter().enumerate().filter(|(_, it)| it.gateway == gateway && !it.is_stalled);
+    let mut usable = sessions
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| it.gateway == gateway && !it.is_stalled);
     let chosen = if needs_own_sessions {
         let is_spread = sessions.iter().filter(|it| it.connections > 0).count() >= MAX_SPREAD;
         usable.min_by_key(|(_, it)| (is_spread && it.connections == 0, it.connections))
@@ -47,7 +50,11 @@ pub fn place(sessions: &[Candidate], needs_own_sessions: bool, turn: usize) -> O
 /// Whether a new connection on a long link should wait for another session. Otherwise, a burst would share one congestion window, and with
 /// packet loss none of its connections would get fast enough to move.
 pub fn is_crowded(sessions: &[Candidate]) -> bool {
-    let fewest = sessions.iter().filter(|it| !it.is_stalled).map(|it| it.connections).min();
+    let fewest = sessions
+        .iter()
+        .filter(|it| !it.is_stalled)
+        .map(|it| it.connections)
+        .min();
     sessions.len() < MAX_SPREAD && fewest.is_some_and(|fewest| fewest >= CROWDED)
 }
 
@@ -56,7 +63,10 @@ pub fn missing(sessions: &[Candidate], needs_own_sessions: bool) -> usize {
     let responsive = || sessions.iter().filter(|it| !it.is_stalled);
     let gateways = preferred_gateways(sessions).len().max(1);
     let spread = if needs_own_sessions {
-        responsive().map(|it| it.connections).sum::<usize>().min(MAX_SPREAD)
+        responsive()
+            .map(|it| it.connections)
+            .sum::<usize>()
+            .min(MAX_SPREAD)
     } else {
         0
     };
@@ -66,11 +76,18 @@ pub fn missing(sessions: &[Candidate], needs_own_sessions: bool) -> usize {
 
 /// One stalled session is enough to avoid a gateway: if it hangs, its other sessions notice that up to a second later.
 fn preferred_gateways(sessions: &[Candidate]) -> BTreeSet<GatewayId> {
-    let stalled: BTreeSet<_> = sessions.iter().filter(|it| it.is_stalled).map(|it| it.gateway).collect();
+    let stalled: BTreeSet<_> = sessions
+        .iter()
+        .filter(|it| it.is_stalled)
+        .map(|it| it.gateway)
+        .collect();
     let rank = |it: &Candidate| (stalled.contains(&it.gateway), !it.is_recent);
     let responsive = || sessions.iter().filter(|it| !it.is_stalled);
     let best = responsive().map(rank).min();
-    responsive().filter(|it| Some(rank(it)) == best).map(|it| it.gateway).collect()
+    responsive()
+        .filter(|it| Some(rank(it)) == best)
+        .map(|it| it.gateway)
+        .collect()
 }
 
 #[cfg(test)]
@@ -78,7 +95,12 @@ mod tests {
     use super::*;
 
     fn session(gateway: u64, connections: usize) -> Candidate {
-        Candidate { gateway: GatewayId(gateway), connections, is_stalled: false, is_recent: true }
+        Candidate {
+            gateway: GatewayId(gateway),
+            connections,
+            is_stalled: false,
+            is_recent: true,
+        }
     }
 
     fn turns(sessions: &[Candidate]) -> [Option<usize>; 2] {
@@ -88,13 +110,22 @@ mod tests {
     #[test]
     fn connections_share_a_session_only_on_a_short_link() {
         let sessions = [session(1, 9), session(1, 0), session(1, 0)];
-        assert_eq!((place(&sessions, false, 0), missing(&sessions, false)), (Some(0), 1));
-        assert_eq!((place(&sessions, true, 0), missing(&sessions, true)), (Some(1), 9));
+        assert_eq!(
+            (place(&sessions, false, 0), missing(&sessions, false)),
+            (Some(0), 1)
+        );
+        assert_eq!(
+            (place(&sessions, true, 0), missing(&sessions, true)),
+            (Some(1), 9)
+        );
     }
 
     #[test]
     fn burst_waits_for_more_sessions_until_the_pool_is_spread() {
-        let stalled = Candidate { is_stalled: true, ..session(1, 0) };
+        let stalled = Candidate {
+            is_stalled: true,
+            ..session(1, 0)
+        };
         assert!(is_crowded(&[session(1, CROWDED), stalled]));
         assert!(!is_crowded(&[session(1, CROWDED), session(1, CROWDED - 1)]));
         assert!(!is_crowded(&[session(1, 100); MAX_SPREAD]));
@@ -104,20 +135,35 @@ mod tests {
     fn many_connections_leave_the_spares_empty() {
         let mut sessions = vec![session(1, 0); SPARES];
         sessions.extend([session(1, 100); MAX_SPREAD]);
-        assert_eq!((place(&sessions, true, 0), missing(&sessions, true)), (Some(SPARES), 0));
+        assert_eq!(
+            (place(&sessions, true, 0), missing(&sessions, true)),
+            (Some(SPARES), 0)
+        );
     }
 
     #[test]
     fn gateways_behind_one_address_take_turns() {
         let sessions = [session(1, 5), session(1, 0), session(2, 0)];
-        assert_eq!((turns(&sessions), missing(&sessions, false)), ([Some(0), Some(2)], 5));
+        assert_eq!(
+            (turns(&sessions), missing(&sessions, false)),
+            ([Some(0), Some(2)], 5)
+        );
     }
 
     #[test]
     fn stalled_and_outdated_gateways_are_the_last_resort() {
-        let stalled = Candidate { is_stalled: true, ..session(1, 0) };
-        let old = Candidate { is_recent: false, ..session(3, 0) };
-        assert_eq!(turns(&[stalled, session(1, 0), old, session(2, 0)]), [Some(3); 2]);
+        let stalled = Candidate {
+            is_stalled: true,
+            ..session(1, 0)
+        };
+        let old = Candidate {
+            is_recent: false,
+            ..session(3, 0)
+        };
+        assert_eq!(
+            turns(&[stalled, session(1, 0), old, session(2, 0)]),
+            [Some(3); 2]
+        );
         assert_eq!(turns(&[stalled, session(1, 0), old]), [Some(2); 2]);
         assert_eq!(turns(&[stalled, session(1, 0)]), [Some(1); 2]);
         assert_eq!(turns(&[stalled]), [None; 2]);

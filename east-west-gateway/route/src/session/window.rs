@@ -20,11 +20,26 @@ pub struct WindowEstimator {
 
 impl WindowEstimator {
     /// The window that should follow `current`, after the application has read `bytes` in `elapsed`.
-    pub fn next(&mut self, current: u32, bytes: u64, elapsed: Duration, round_trip: Duration) -> u32 {
-        let needed = u128::from(bytes) * HEADROOM * round_trip.as_micros() / elapsed.as_micros().max(1);
+    pub fn next(
+        &mut self,
+        current: u32,
+        bytes: u64,
+        elapsed: Duration,
+        round_trip: Duration,
+    ) -> u32 {
+        let needed =
+            u128::from(bytes) * HEADROOM * round_trip.as_micros() / elapsed.as_micros().max(1);
         let needed = u32::try_from(needed).unwrap_or(MAX_WINDOW).min(MAX_WINDOW);
-        self.unused_for = if needed < current / 4 { self.unused_for + elapsed } else { Duration::ZERO };
-        let smallest = if self.unused_for >= KEEP { MIN_WINDOW } else { current };
+        self.unused_for = if needed < current / 4 {
+            self.unused_for + elapsed
+        } else {
+            Duration::ZERO
+        };
+        let smallest = if self.unused_for >= KEEP {
+            MIN_WINDOW
+        } else {
+            current
+        };
         needed.next_multiple_of(MIN_WINDOW).max(smallest)
     }
 }
@@ -36,7 +51,8 @@ mod tests {
     #[test]
     fn window_grows_at_once_and_shrinks_late() {
         let (mut estimator, round_trip) = (WindowEstimator::default(), Duration::from_millis(80));
-        let mut next = |current, bytes, elapsed| estimator.next(current, bytes, elapsed, round_trip);
+        let mut next =
+            |current, bytes, elapsed| estimator.next(current, bytes, elapsed, round_trip);
         assert_eq!(next(MIN_WINDOW, 20_000, round_trip), MIN_WINDOW);
         assert_eq!(next(MIN_WINDOW, 500_000, round_trip), 6 * MIN_WINDOW);
         assert_eq!(next(MIN_WINDOW, u64::MAX, Duration::ZERO), MAX_WINDOW);

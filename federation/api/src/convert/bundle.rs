@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use federation_model::bundle::{CaCertificate, MAX_CA_CERTIFICATE_BYTES, MAX_CA_CERTIFICATES, MAX_RETIRED};
+use federation_model::bundle::{
+    CaCertificate, MAX_CA_CERTIFICATE_BYTES, MAX_CA_CERTIFICATES, MAX_RETIRED,
+};
 use federation_model::revocation::{MAX_REVOKED, Revoked};
 use federation_model::rotation::{Progress, RotationTarget, Step};
 use federation_model::{Bundle, CaId};
@@ -17,7 +19,10 @@ impl TryFrom<wire::Bundle> for Bundle {
             [] => None,
             id => Some(ca_id(id).map_err(|error| error.under("incoming"))?),
         };
-        let wire::Revocations { identities, certificates } = from.revoked.unwrap_or_default();
+        let wire::Revocations {
+            identities,
+            certificates,
+        } = from.revoked.unwrap_or_default();
         Ok(Self {
             trust_domain: field::parse("trust_domain", &from.trust_domain)?,
             authorities: authorities(from.authorities)?,
@@ -35,7 +40,10 @@ impl TryFrom<wire::Bundle> for Bundle {
 impl From<&Bundle> for wire::Bundle {
     fn from(from: &Bundle) -> Self {
         let (identities, certificates) = split_revoked(&from.revoked);
-        let revoked = wire::Revocations { identities, certificates };
+        let revoked = wire::Revocations {
+            identities,
+            certificates,
+        };
         Self {
             trust_domain: from.trust_domain.to_string(),
             authorities: from.authorities.iter().map(|a| a.0.clone()).collect(),
@@ -60,13 +68,18 @@ impl From<Progress> for wire::RotationProgress {
             Step::Retiring => wire::RotationStep::Retiring,
             Step::Removed => wire::RotationStep::Removed,
         };
-        Self { step: step.into(), back: from.target == RotationTarget::Old }
+        Self {
+            step: step.into(),
+            back: from.target == RotationTarget::Old,
+        }
     }
 }
 
 fn progress(from: wire::RotationProgress) -> Result<Progress, ConvertError> {
     let step = match field::variant("rotation.step", from.step)? {
-        wire::RotationStep::Unspecified => return Err(ConvertError::new("rotation.step", Problem::Missing)),
+        wire::RotationStep::Unspecified => {
+            return Err(ConvertError::new("rotation.step", Problem::Missing));
+        }
         wire::RotationStep::Requested => Step::Requested,
         wire::RotationStep::Announced => Step::Announced,
         wire::RotationStep::Distributed => Step::Distributed,
@@ -74,14 +87,24 @@ fn progress(from: wire::RotationProgress) -> Result<Progress, ConvertError> {
         wire::RotationStep::Retiring => Step::Retiring,
         wire::RotationStep::Removed => Step::Removed,
     };
-    Ok(Progress { step, target: if from.back { RotationTarget::Old } else { RotationTarget::New } })
+    Ok(Progress {
+        step,
+        target: if from.back {
+            RotationTarget::Old
+        } else {
+            RotationTarget::New
+        },
+    })
 }
 
 /// Converts the field `authorities` of a message.
 pub fn authorities(from: Vec<Vec<u8>>) -> Result<Vec<CaCertificate>, ConvertError> {
     field::list("authorities", from, MAX_CA_CERTIFICATES, |der| {
         if der.len() > MAX_CA_CERTIFICATE_BYTES {
-            let problem = Problem::TooLong { given: der.len(), max: MAX_CA_CERTIFICATE_BYTES };
+            let problem = Problem::TooLong {
+                given: der.len(),
+                max: MAX_CA_CERTIFICATE_BYTES,
+            };
             return Err(ConvertError::new("", problem));
         }
         Ok(CaCertificate(der))
@@ -101,7 +124,11 @@ pub fn revoked(
     let identities: Vec<_> = field::texts("revoked.identities", identities, MAX_REVOKED)?;
     let certificates: Vec<_> = field::texts("revoked.certificates", certificates, MAX_REVOKED)?;
     let certificates = certificates.into_iter().map(Revoked::Certificate);
-    Ok(identities.into_iter().map(Revoked::Identity).chain(certificates).collect())
+    Ok(identities
+        .into_iter()
+        .map(Revoked::Identity)
+        .chain(certificates)
+        .collect())
 }
 
 /// Divides revocations into SPIFFE IDs and serial numbers.
@@ -117,5 +144,7 @@ pub fn split_revoked(from: &BTreeSet<Revoked>) -> (Vec<String>, Vec<String>) {
 }
 
 fn ca_id(id: &[u8]) -> Result<CaId, ConvertError> {
-    id.try_into().map(CaId).map_err(|_| ConvertError::new("", Problem::CaId(id.len())))
+    id.try_into()
+        .map(CaId)
+        .map_err(|_| ConvertError::new("", Problem::CaId(id.len())))
 }

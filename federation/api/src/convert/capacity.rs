@@ -22,7 +22,10 @@ pub fn demand_from_wire(
     max: usize,
 ) -> Result<BTreeMap<ServiceId, Rate>, ConvertError> {
     field::map(name, from, max, |it| {
-        Ok((field::nested("service", it.service)?, Rate::from_millis(it.rate_millis)))
+        Ok((
+            field::nested("service", it.service)?,
+            Rate::from_millis(it.rate_millis),
+        ))
     })
 }
 
@@ -41,7 +44,10 @@ pub fn all_demand_from_wire(from: wire::DemandResponse) -> Result<Demand, Conver
     for client in from.clients {
         let cluster: ClusterId = field::parse("clients.cluster", &client.cluster)?;
         for (service, rate) in demand_from_wire("clients.services", client.services, MAX_IMPORTS)? {
-            demand.entry(service).or_default().insert(cluster.clone(), rate);
+            demand
+                .entry(service)
+                .or_default()
+                .insert(cluster.clone(), rate);
         }
     }
     Ok(demand)
@@ -50,11 +56,18 @@ pub fn all_demand_from_wire(from: wire::DemandResponse) -> Result<Demand, Conver
 /// Converts the rooms of one client cluster.
 pub fn rooms_from_wire(from: Vec<wire::Room>) -> Result<Rooms, ConvertError> {
     let list: Vec<(ServiceId, ClusterId, u32)> = field::list("rooms", from, MAX_ROOMS, |it| {
-        Ok((field::nested("service", it.service)?, field::parse("exporter", &it.exporter)?, it.millionths))
+        Ok((
+            field::nested("service", it.service)?,
+            field::parse("exporter", &it.exporter)?,
+            it.millionths,
+        ))
     })?;
     let mut rooms = Rooms::new();
     for (service, exporter, millionths) in list {
-        rooms.entry(service).or_default().insert(exporter, Utilization(millionths));
+        rooms
+            .entry(service)
+            .or_default()
+            .insert(exporter, Utilization(millionths));
     }
     Ok(rooms)
 }

@@ -25,7 +25,9 @@ impl TryFrom<wire::Cluster> for Cluster {
                     instance: field::parse("held.instance", &held.instance)?,
                     until: UnixMillis(held.until_unix_millis),
                 },
-                WireLease::Expired(expired) => Lease::Expired { at: UnixMillis(expired.at_unix_millis) },
+                WireLease::Expired(expired) => Lease::Expired {
+                    at: UnixMillis(expired.at_unix_millis),
+                },
             },
             traffic: remaining(from.withheld_percent),
             gateway_traffic: field::list(
@@ -68,7 +70,9 @@ impl From<&Cluster> for wire::Cluster {
                     instance: instance.to_string(),
                     until_unix_millis: until.0,
                 }),
-                Lease::Expired { at } => WireLease::Expired(wire::LeaseExpired { at_unix_millis: at.0 }),
+                Lease::Expired { at } => WireLease::Expired(wire::LeaseExpired {
+                    at_unix_millis: at.0,
+                }),
             }),
             withheld_percent: withheld(from.traffic),
             withheld_from_gateways: from

@@ -8,8 +8,12 @@ use super::{ConvertError, field};
 use crate::federation as wire;
 
 /// Converts the field `connectivity` of a cluster or registration.
-pub(super) fn from_wire(from: Option<wire::Connectivity>) -> Result<Option<Connectivity>, ConvertError> {
-    from.map(Connectivity::try_from).transpose().map_err(|error| error.under("connectivity"))
+pub(super) fn from_wire(
+    from: Option<wire::Connectivity>,
+) -> Result<Option<Connectivity>, ConvertError> {
+    from.map(Connectivity::try_from)
+        .transpose()
+        .map_err(|error| error.under("connectivity"))
 }
 
 impl TryFrom<wire::Connectivity> for Connectivity {

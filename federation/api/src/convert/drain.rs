@@ -34,8 +34,16 @@ impl TryFrom<wire::ActiveDrain> for ActiveDrain {
             to: traffic("to_percent", from.to_percent)?,
             options: from.options.map(Into::into).unwrap_or_default(),
         };
-        let (cluster, scope) = (field::parse("cluster", &from.cluster)?, field::parse("scope", &from.scope)?);
-        Ok(Self { cluster, scope, drain, open_connections: from.open_connections })
+        let (cluster, scope) = (
+            field::parse("cluster", &from.cluster)?,
+            field::parse("scope", &from.scope)?,
+        );
+        Ok(Self {
+            cluster,
+            scope,
+            drain,
+            open_connections: from.open_connections,
+        })
     }
 }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use federation_model::endpoint_list::{
-    EndpointClass, EndpointId, EndpointList, EndpointState, ExportPatch, ListedEndpoint, MAX_ENDPOINT_LABELS,
-    MAX_LISTED_ENDPOINTS,
+    EndpointClass, EndpointId, EndpointList, EndpointState, ExportPatch, ListedEndpoint,
+    MAX_ENDPOINT_LABELS, MAX_LISTED_ENDPOINTS,
 };
 use federation_model::export::{MAX_LABEL_VALUE, MAX_PORTS};
 
@@ -16,8 +16,9 @@ impl TryFrom<wire::EndpointList> for EndpointList {
     type Error = ConvertError;
     fn try_from(from: wire::EndpointList) -> Result<Self, ConvertError> {
         let classes: Vec<_> = field::list("classes", from.classes, MAX_LISTED_ENDPOINTS, class)?;
-        let endpoints =
-            field::map("endpoints", from.endpoints, MAX_LISTED_ENDPOINTS, |from| endpoint(from, &classes))?;
+        let endpoints = field::map("endpoints", from.endpoints, MAX_LISTED_ENDPOINTS, |from| {
+            endpoint(from, &classes)
+        })?;
         Ok(endpoints.into_iter().collect())
     }
 }
@@ -34,18 +35,30 @@ fn endpoint(
     from: wire::ListedEndpoint,
     classes: &[Arc<EndpointClass>],
 ) -> Result<(EndpointId, ListedEndpoint), ConvertError> {
-    let class = usize::try_from(from.class).ok().and_then(|index| classes.get(index));
-    let class =
-        class.ok_or_else(|| ConvertError::new("class", Problem::Contradiction("is not in the list")))?;
+    let class = usize::try_from(from.class)
+        .ok()
+        .and_then(|index| classes.get(index));
+    let class = class
+        .ok_or_else(|| ConvertError::new("class", Problem::Contradiction("is not in the list")))?;
     // An endpoint in a state of a later release gets no traffic.
     let state = match from.state() {
         wire::EndpointState::Ready => EndpointState::Ready,
         wire::EndpointState::Terminating => EndpointState::Terminating,
         wire::EndpointState::NotReady | wire::EndpointState::Unspecified => EndpointState::NotReady,
     };
-    let (zone, hostname) =
-        (field::optional("zone", &from.zone)?, field::optional("hostname", &from.hostname)?);
-    Ok((EndpointId(from.id), ListedEndpoint { state, zone, hostname, class: Arc::clone(class) }))
+    let (zone, hostname) = (
+        field::optional("zone", &from.zone)?,
+        field::optional("hostname", &from.hostname)?,
+    );
+    Ok((
+        EndpointId(from.id),
+        ListedEndpoint {
+            state,
+            zone,
+            hostname,
+            class: Arc::clone(class),
+        },
+    ))
 }
 
 impl From<&EndpointList> for wire::EndpointList {
@@ -56,21 +69,28 @@ impl From<&EndpointList> for wire::EndpointList {
             labels: class.labels.clone(),
             ports: class.ports.iter().map(|port| port.get().into()).collect(),
         });
-        let endpoints = from.endpoints().iter().zip(indexes).map(|((id, endpoint), class)| {
-            let state = match endpoint.state {
-                EndpointState::Ready => wire::EndpointState::Ready,
-                EndpointState::Terminating => wire::EndpointState::Terminating,
-                EndpointState::NotReady => wire::EndpointState::NotReady,
-            };
-            wire::ListedEndpoint {
-                id: id.0,
-                class: u32::try_from(class).unwrap_or(u32::MAX),
-                state: state.into(),
-                zone: field::text_or_empty(endpoint.zone.as_ref()),
-                hostname: field::text_or_empty(endpoint.hostname.as_ref()),
-            }
-        });
-        Self { classes: classes.collect(), endpoints: endpoints.collect() }
+        let endpoints = from
+            .endpoints()
+            .iter()
+            .zip(indexes)
+            .map(|((id, endpoint), class)| {
+                let state = match endpoint.state {
+                    EndpointState::Ready => wire::EndpointState::Ready,
+                    EndpointState::Terminating => wire::EndpointState::Terminating,
+                    EndpointState::NotReady => wire::EndpointState::NotReady,
+                };
+                wire::ListedEndpoint {
+                    id: id.0,
+                    class: u32::try_from(class).unwrap_or(u32::MAX),
+                    state: state.into(),
+                    zone: field::text_or_empty(endpoint.zone.as_ref()),
+                    hostname: field::text_or_empty(endpoint.hostname.as_ref()),
+                }
+            });
+        Self {
+            classes: classes.collect(),
+            endpoints: endpoints.collect(),
+        }
     }
 }
 
@@ -79,7 +99,9 @@ impl TryFrom<wire::ExportPatch> for ExportPatch {
     fn try_from(from: wire::ExportPatch) -> Result<Self, ConvertError> {
         Ok(Self {
             export: field::nested("export", from.export)?,
-            removed: field::list("removed", from.removed, MAX_LISTED_ENDPOINTS, |id| Ok(EndpointId(id)))?,
+            removed: field::list("removed", from.removed, MAX_LISTED_ENDPOINTS, |id| {
+                Ok(EndpointId(id))
+            })?,
         })
     }
 }
@@ -88,6 +110,10 @@ impl From<&ExportPatch> for wire::ExportPatch {
     /// Leaves the base generation zero.
     fn from(from: &ExportPatch) -> Self {
         let removed = from.removed.iter().map(|id| id.0).collect();
-        Self { export: Some((&from.export).into()), removed, base_generation: 0 }
+        Self {
+            export: Some((&from.export).into()),
+            removed,
+            base_generation: 0,
+        }
     }
 }

@@ -90,14 +90,23 @@ pub enum Problem {
 impl ConvertError {
     /// Creates an error for `field`.
     pub fn new(field: impl Into<String>, problem: impl Into<Problem>) -> Self {
-        Self { field: field.into(), problem: problem.into() }
+        Self {
+            field: field.into(),
+            problem: problem.into(),
+        }
     }
 
     /// Prefixes the path with `parent`, the field that contains this message.
     pub fn under(self, parent: impl fmt::Display) -> Self {
-        let field =
-            if self.field.is_empty() { parent.to_string() } else { format!("{parent}.{}", self.field) };
-        Self { field, problem: self.problem }
+        let field = if self.field.is_empty() {
+            parent.to_string()
+        } else {
+            format!("{parent}.{}", self.field)
+        };
+        Self {
+            field,
+            problem: self.problem,
+        }
     }
 }
 

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use federation_model::endpoint::{Endpoint, MAX_ENDPOINTS};
 use federation_model::export::{
-    Export, ExportKind, ExportScope, InternalTrafficPolicy, Locality, MAX_ANNOTATION_VALUE, MAX_LABEL_VALUE,
-    MAX_LOCALITIES, MAX_METADATA, MAX_NAMES, MAX_POLICIES, MAX_POLICY_SPEC, MAX_PORTS, MAX_QUALIFIED_NAME,
-    MAX_TRAFFIC_DISTRIBUTION, MtlsMode, Protocol, ServicePort, SessionAffinity, SharedPolicy,
+    Export, ExportKind, ExportScope, InternalTrafficPolicy, Locality, MAX_ANNOTATION_VALUE,
+    MAX_LABEL_VALUE, MAX_LOCALITIES, MAX_METADATA, MAX_NAMES, MAX_POLICIES, MAX_POLICY_SPEC,
+    MAX_PORTS, MAX_QUALIFIED_NAME, MAX_TRAFFIC_DISTRIBUTION, MtlsMode, Protocol, ServicePort,
+    SessionAffinity, SharedPolicy,
 };
 use federation_model::ids::{Generation, UnixMillis};
 use federation_model::{IpFamily, Rate};
@@ -24,9 +25,13 @@ pub const MAX_EXPORT_BYTES: usize = 3 * 1024 * 1024;
 /// message that is too large for the transport would end the stream.
 pub fn check_size(export: &wire::Export) -> Result<(), ConvertError> {
     match export.encoded_len() {
-        given if given > MAX_EXPORT_BYTES => {
-            Err(ConvertError::new("", Problem::TooLong { given, max: MAX_EXPORT_BYTES }))
-        }
+        given if given > MAX_EXPORT_BYTES => Err(ConvertError::new(
+            "",
+            Problem::TooLong {
+                given,
+                max: MAX_EXPORT_BYTES,
+            },
+        )),
         _ => Ok(()),
     }
 }
@@ -37,7 +42,9 @@ impl TryFrom<wire::Export> for Export {
         check_size(&from)?;
         let kind = match field::variant("kind", from.kind)? {
             wire::ExportKind::Headless => ExportKind::Headless,
-            wire::ExportKind::ClusterSetIp | wire::ExportKind::Unspecified => ExportKind::ClusterSetIp,
+            wire::ExportKind::ClusterSetIp | wire::ExportKind::Unspecified => {
+                ExportKind::ClusterSetIp
+            }
         };
         Ok(Self {
             cluster: field::parse("cluster", &from.cluster)?,
@@ -57,18 +64,29 @@ impl TryFrom<wire::Export> for Export {
             traffic_distribution: traffic_distribution(from.traffic_distribution)?,
             ip_families: ip_families(from.ipv4, from.ipv6),
             labels: metadata("labels", from.labels, MAX_METADATA, MAX_LABEL_VALUE)?,
-            annotations: metadata("annotations", from.annotations, MAX_METADATA, MAX_ANNOTATION_VALUE)?,
+            annotations: metadata(
+                "annotations",
+                from.annotations,
+                MAX_METADATA,
+                MAX_ANNOTATION_VALUE,
+            )?,
             // Required: a default could open the export to all clusters.
             scope: match field::required("scope", from.scope)? {
                 WireScope::All(_) => ExportScope::All,
-                WireScope::Clusters(list) => {
-                    ExportScope::Clusters(field::texts("clusters.clusters", list.clusters, MAX_NAMES)?)
-                }
+                WireScope::Clusters(list) => ExportScope::Clusters(field::texts(
+                    "clusters.clusters",
+                    list.clusters,
+                    MAX_NAMES,
+                )?),
             },
             mtls: match field::required("mtls", from.mtls)? {
                 WireMtls::Gateway(_) => MtlsMode::Gateway,
                 WireMtls::EndToEnd(end_to_end) => MtlsMode::EndToEnd {
-                    identities: field::texts("end_to_end.identities", end_to_end.identities, MAX_NAMES)?,
+                    identities: field::texts(
+                        "end_to_end.identities",
+                        end_to_end.identities,
+                        MAX_NAMES,
+                    )?,
                 },
             },
             localities: field::list("localities", from.localities, MAX_LOCALITIES, locality)?,
@@ -86,7 +104,10 @@ impl TryFrom<wire::Export> for Export {
 
 fn policy(from: wire::SharedPolicy) -> Result<SharedPolicy, ConvertError> {
     let name = field::bounded("name", from.name, MAX_QUALIFIED_NAME)?;
-    Ok(SharedPolicy { name, spec: field::bounded("spec", from.spec, MAX_POLICY_SPEC)? })
+    Ok(SharedPolicy {
+        name,
+        spec: field::bounded("spec", from.spec, MAX_POLICY_SPEC)?,
+    })
 }
 
 fn ports(from: Vec<wire::ServicePort>) -> Result<Vec<ServicePort>, ConvertError> {
@@ -94,13 +115,22 @@ fn ports(from: Vec<wire::ServicePort>) -> Result<Vec<ServicePort>, ConvertError>
     let (mut names, mut numbers) = (BTreeSet::new(), BTreeSet::new());
     for (index, port) in ports.iter().enumerate() {
         if port.name.is_none() && ports.len() > 1 {
-            return Err(ConvertError::new(format!("ports[{index}].name"), Problem::Missing));
+            return Err(ConvertError::new(
+                format!("ports[{index}].name"),
+                Problem::Missing,
+            ));
         }
         if !names.insert(&port.name) {
-            return Err(ConvertError::new(format!("ports[{index}].name"), Problem::Duplicate));
+            return Err(ConvertError::new(
+                format!("ports[{index}].name"),
+                Problem::Duplicate,
+            ));
         }
         if !numbers.insert((port.protocol, port.port)) {
-            return Err(ConvertError::new(format!("ports[{index}].port"), Problem::Duplicate));
+            return Err(ConvertError::new(
+                format!("ports[{index}].port"),
+                Problem::Duplicate,
+            ));
         }
     }
     Ok(ports)
@@ -141,13 +171,18 @@ pub(super) fn metadata(
     max_value: usize,
 ) -> Result<BTreeMap<String, String>, ConvertError> {
     let entries = from.into_iter().collect();
-    field::list(name, entries, max_entries, |(key, value): (String, String)| {
-        if key.is_empty() {
-            return Err(ConvertError::new("key", Problem::Missing));
-        }
-        let key = field::bounded("key", key, MAX_QUALIFIED_NAME)?;
-        Ok((key, field::bounded("value", value, max_value)?))
-    })
+    field::list(
+        name,
+        entries,
+        max_entries,
+        |(key, value): (String, String)| {
+            if key.is_empty() {
+                return Err(ConvertError::new("key", Problem::Missing));
+            }
+            let key = field::bounded("key", key, MAX_QUALIFIED_NAME)?;
+            Ok((key, field::bounded("value", value, max_value)?))
+        },
+    )
 }
 
 fn locality(from: wire::Locality) -> Result<Locality, ConvertError> {
@@ -157,7 +192,11 @@ fn locality(from: wire::Locality) -> Result<Locality, ConvertError> {
             Problem::Contradiction("more endpoints are ready than exist"),
         ));
     }
-    Ok(Locality { zone: field::optional("zone", &from.zone)?, ready: from.ready, total: from.total })
+    Ok(Locality {
+        zone: field::optional("zone", &from.zone)?,
+        ready: from.ready,
+        total: from.total,
+    })
 }
 
 fn endpoint(from: wire::Endpoint) -> Result<Endpoint, ConvertError> {
@@ -187,7 +226,8 @@ impl From<&Export> for wire::Export {
                 SessionAffinity::None => None,
                 SessionAffinity::ClientIp { timeout_seconds } => Some(timeout_seconds),
             },
-            internal_traffic_policy_local: from.internal_traffic_policy == InternalTrafficPolicy::Local,
+            internal_traffic_policy_local: from.internal_traffic_policy
+                == InternalTrafficPolicy::Local,
             traffic_distribution: from.traffic_distribution.clone().unwrap_or_default(),
             ipv4: from.ip_families.contains(&IpFamily::IPv4),
             ipv6: from.ip_families.contains(&IpFamily::IPv6),
@@ -213,7 +253,10 @@ impl From<&Export> for wire::Export {
             policies: from
                 .policies
                 .iter()
-                .map(|policy| wire::SharedPolicy { name: policy.name.clone(), spec: policy.spec.clone() })
+                .map(|policy| wire::SharedPolicy {
+                    name: policy.name.clone(),
+                    spec: policy.spec.clone(),
+                })
                 .collect(),
         }
     }
@@ -237,7 +280,11 @@ impl From<&ServicePort> for wire::ServicePort {
 
 impl From<&Locality> for wire::Locality {
     fn from(from: &Locality) -> Self {
-        Self { zone: field::text_or_empty(from.zone.as_ref()), ready: from.ready, total: from.total }
+        Self {
+            zone: field::text_or_empty(from.zone.as_ref()),
+            ready: from.ready,
+            total: from.total,
+        }
     }
 }
 

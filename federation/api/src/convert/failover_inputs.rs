@@ -43,7 +43,10 @@ fn link(from: wire::Link) -> Result<(ClusterId, Link), ConvertError> {
 
 impl From<(&ClusterId, &FailoverInputs)> for wire::Outlook {
     fn from((cluster, inputs): (&ClusterId, &FailoverInputs)) -> Self {
-        Self { cluster: cluster.to_string(), ..inputs.into() }
+        Self {
+            cluster: cluster.to_string(),
+            ..inputs.into()
+        }
     }
 }
 

@@ -15,7 +15,8 @@ where
     T: FromStr,
     Problem: From<T::Err>,
 {
-    text.parse().map_err(|e: T::Err| ConvertError::new(field, e))
+    text.parse()
+        .map_err(|e: T::Err| ConvertError::new(field, e))
 }
 
 /// Parses a text; an empty one means absent.
@@ -24,7 +25,11 @@ where
     T: FromStr,
     Problem: From<T::Err>,
 {
-    if text.is_empty() { Ok(None) } else { parse(field, text).map(Some) }
+    if text.is_empty() {
+        Ok(None)
+    } else {
+        parse(field, text).map(Some)
+    }
 }
 
 /// Requires a field to be present.
@@ -34,18 +39,32 @@ pub fn required<T>(field: &str, part: Option<T>) -> Result<T> {
 
 /// Converts a required message field.
 pub fn nested<W, T: TryFrom<W, Error = ConvertError>>(field: &str, part: Option<W>) -> Result<T> {
-    required(field, part)?.try_into().map_err(|e: ConvertError| e.under(field))
+    required(field, part)?
+        .try_into()
+        .map_err(|e: ConvertError| e.under(field))
 }
 
 /// Converts a list of at most `max` elements.
-pub fn list<W, T, C>(field: &str, items: Vec<W>, max: usize, convert: impl Fn(W) -> Result<T>) -> Result<C>
+pub fn list<W, T, C>(
+    field: &str,
+    items: Vec<W>,
+    max: usize,
+    convert: impl Fn(W) -> Result<T>,
+) -> Result<C>
 where
     C: FromIterator<T>,
 {
     if items.len() > max {
-        return Err(ConvertError::new(field, Problem::TooMany { given: items.len(), max }));
+        return Err(ConvertError::new(
+            field,
+            Problem::TooMany {
+                given: items.len(),
+                max,
+            },
+        ));
     }
-    let element = |(index, item)| convert(item).map_err(|e| e.under(format_args!("{field}[{index}]")));
+    let element =
+        |(index, item)| convert(item).map_err(|e| e.under(format_args!("{field}[{index}]")));
     items.into_iter().enumerate().map(element).collect()
 }
 
@@ -60,7 +79,10 @@ pub fn map<W, K: Ord, V>(
     let mut map = BTreeMap::new();
     for (index, (key, value)) in entries.into_iter().enumerate() {
         if map.insert(key, value).is_some() {
-            return Err(ConvertError::new(format!("{field}[{index}]"), Problem::Duplicate));
+            return Err(ConvertError::new(
+                format!("{field}[{index}]"),
+                Problem::Duplicate,
+            ));
         }
     }
     Ok(map)
@@ -79,14 +101,21 @@ where
 /// Checks that a text has at most `max` bytes.
 pub fn bounded(field: &str, text: String, max: usize) -> Result<String> {
     if text.len() > max {
-        return Err(ConvertError::new(field, Problem::TooLong { given: text.len(), max }));
+        return Err(ConvertError::new(
+            field,
+            Problem::TooLong {
+                given: text.len(),
+                max,
+            },
+        ));
     }
     Ok(text)
 }
 
 /// Parses an IP address. `T` may restrict the family.
 pub fn ip<T: FromStr + Into<IpAddr>>(field: &str, text: &str) -> Result<T> {
-    text.parse().map_err(|_| ConvertError::new(field, Problem::IpAddress))
+    text.parse()
+        .map_err(|_| ConvertError::new(field, Problem::IpAddress))
 }
 
 /// Parses `ip:port`. The port must not be zero.
@@ -103,12 +132,19 @@ pub fn range(field: &str, given: u32, min: u32, max: u32) -> Result<u32> {
         return Ok(given);
     }
     let (given, min, max) = (given.into(), min.into(), max.into());
-    Err(ConvertError::new(field, Problem::OutOfRange { given, min, max }))
+    Err(ConvertError::new(
+        field,
+        Problem::OutOfRange { given, min, max },
+    ))
 }
 
 /// Converts a port number.
 pub fn port(field: &str, given: u32) -> Result<NonZeroU16> {
-    let out_of_range = || Problem::OutOfRange { given: given.into(), min: 1, max: u16::MAX.into() };
+    let out_of_range = || Problem::OutOfRange {
+        given: given.into(),
+        min: 1,
+        max: u16::MAX.into(),
+    };
     let port = u16::try_from(given).ok().and_then(NonZeroU16::new);
     port.ok_or_else(|| ConvertError::new(field, out_of_range()))
 }

@@ -63,6 +63,13 @@ impl From<&NamedGateway> for wire::NamedGateway {
 }
 
 /// Converts the field `named_gateways` of a cluster or registration.
-pub(super) fn named_gateways(from: Vec<wire::NamedGateway>) -> Result<Vec<NamedGateway>, ConvertError> {
-    field::list("named_gateways", from, MAX_NAMED_GATEWAYS, NamedGateway::try_from)
+pub(super) fn named_gateways(
+    from: Vec<wire::NamedGateway>,
+) -> Result<Vec<NamedGateway>, ConvertError> {
+    field::list(
+        "named_gateways",
+        from,
+        MAX_NAMED_GATEWAYS,
+        NamedGateway::try_from,
+    )
 }

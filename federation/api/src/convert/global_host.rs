@@ -41,13 +41,19 @@ pub(super) fn grants_from_wire(
     from: Vec<wire::GrantedHost>,
 ) -> Result<BTreeMap<GlobalHost, HostGrant>, ConvertError> {
     field::map("granted_hosts", from, MAX_GLOBAL_HOSTS, |it| {
-        Ok((field::parse("host", &it.host)?, field::nested("grant", it.grant)?))
+        Ok((
+            field::parse("host", &it.host)?,
+            field::nested("grant", it.grant)?,
+        ))
     })
 }
 
 pub(super) fn grants_to_wire(from: &BTreeMap<GlobalHost, HostGrant>) -> Vec<wire::GrantedHost> {
     from.iter()
-        .map(|(host, grant)| wire::GrantedHost { host: host.to_string(), grant: Some(grant.into()) })
+        .map(|(host, grant)| wire::GrantedHost {
+            host: host.to_string(),
+            grant: Some(grant.into()),
+        })
         .collect()
 }
 
@@ -57,13 +63,19 @@ impl TryFrom<wire::HostGrant> for HostGrant {
         let priority = field::range("priority", from.priority, 0, u8::MAX.into())?;
         Ok(Self {
             priority: u8::try_from(priority).unwrap_or(u8::MAX),
-            weight: from.weight.map(|weight| field::range("weight", weight, 1, MAX_WEIGHT)).transpose()?,
+            weight: from
+                .weight
+                .map(|weight| field::range("weight", weight, 1, MAX_WEIGHT))
+                .transpose()?,
         })
     }
 }
 
 impl From<&HostGrant> for wire::HostGrant {
     fn from(from: &HostGrant) -> Self {
-        Self { priority: from.priority.into(), weight: from.weight }
+        Self {
+            priority: from.priority.into(),
+            weight: from.weight,
+        }
     }
 }

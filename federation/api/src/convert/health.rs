@@ -47,8 +47,14 @@ impl From<&CallProblem> for wire::CallProblem {
 
 impl From<wire::ProxyProblems> for ProxyProblems {
     fn from(from: wire::ProxyProblems) -> Self {
-        let wire::ProxyProblems { cluster, pods_without_sidecar, policies, rejecting, error, failures } =
-            from;
+        let wire::ProxyProblems {
+            cluster,
+            pods_without_sidecar,
+            policies,
+            rejecting,
+            error,
+            failures,
+        } = from;
         Self {
             cluster,
             pods_without_sidecar,
@@ -62,7 +68,14 @@ impl From<wire::ProxyProblems> for ProxyProblems {
 
 impl From<ProxyProblems> for wire::ProxyProblems {
     fn from(from: ProxyProblems) -> Self {
-        let ProxyProblems { cluster, pods_without_sidecar, policies, rejecting, error, failures } = from;
+        let ProxyProblems {
+            cluster,
+            pods_without_sidecar,
+            policies,
+            rejecting,
+            error,
+            failures,
+        } = from;
         Self {
             cluster,
             pods_without_sidecar,
@@ -81,12 +94,18 @@ pub(super) fn failures_from_wire(from: Vec<wire::LocalFailure>) -> LocalFailures
         causes.truncate(MAX_CAUSES);
         Some((FailureKind::from_code(&code)?, causes))
     };
-    from.into_iter().filter_map(failure).filter(|(_, causes)| !causes.is_empty()).collect()
+    from.into_iter()
+        .filter_map(failure)
+        .filter(|(_, causes)| !causes.is_empty())
+        .collect()
 }
 
 pub(super) fn failures_to_wire(from: LocalFailures) -> Vec<wire::LocalFailure> {
     from.into_iter()
-        .map(|(kind, causes)| wire::LocalFailure { code: kind.code().to_owned(), causes })
+        .map(|(kind, causes)| wire::LocalFailure {
+            code: kind.code().to_owned(),
+            causes,
+        })
         .collect()
 }
 
@@ -125,7 +144,9 @@ fn state_from_wire(state: i32) -> HealthState {
         Ok(wire::HealthState::Down) => HealthState::Down,
         Ok(wire::HealthState::Degraded) => HealthState::Degraded,
         Ok(wire::HealthState::Healthy) => HealthState::Healthy,
-        Ok(wire::HealthState::Unknown | wire::HealthState::Unspecified) | Err(_) => HealthState::Unknown,
+        Ok(wire::HealthState::Unknown | wire::HealthState::Unspecified) | Err(_) => {
+            HealthState::Unknown
+        }
     }
 }
 

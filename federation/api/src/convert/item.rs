@@ -15,13 +15,17 @@ impl TryFrom<wire::Item> for Item {
     type Error = ConvertError;
     fn try_from(from: wire::Item) -> Result<Self, ConvertError> {
         Ok(match field::required("item", from.item)? {
-            WireItem::Cluster(cluster) => Self::Cluster(under("cluster", Cluster::try_from(cluster))?),
+            WireItem::Cluster(cluster) => {
+                Self::Cluster(under("cluster", Cluster::try_from(cluster))?)
+            }
             WireItem::Bundle(bundle) => Self::Bundle(under("bundle", Bundle::try_from(bundle))?),
             WireItem::Vip(vip) => {
                 let (service, vip) = under("vip", vip.try_into())?;
                 Self::Vip(service, vip)
             }
-            WireItem::Export(export) => Self::Export(Arc::new(under("export", Export::try_from(export))?)),
+            WireItem::Export(export) => {
+                Self::Export(Arc::new(under("export", Export::try_from(export))?))
+            }
         })
     }
 }

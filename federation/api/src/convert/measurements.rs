@@ -8,8 +8,8 @@ use federation_model::drain::MAX_PARTIAL_DRAINS;
 use federation_model::failover_inputs::MAX_LINKS;
 use federation_model::link_traffic::LinkCounters;
 use federation_model::measurements::{
-    AgentReplica, GatewayState, LinkSample, MAX_AGENTS, MAX_GATEWAYS, MAX_PODS, MAX_PROXIES, MAX_RULES,
-    Measurements, ProxyState, RouteRule,
+    AgentReplica, GatewayState, LinkSample, MAX_AGENTS, MAX_GATEWAYS, MAX_PODS, MAX_PROXIES,
+    MAX_RULES, Measurements, ProxyState, RouteRule,
 };
 use federation_model::traffic::MAX_IMPORTS;
 use federation_model::{ClusterId, ServiceId};
@@ -34,15 +34,31 @@ impl TryFrom<wire::Measurements> for Measurements {
             links: field::map("links", from.links, MAX_LINKS, link_from_wire)?,
             gateways: field::map("gateways", from.gateways, MAX_GATEWAYS, gateway_state)?,
             envoys: from.envoys,
-            traffic: report_from_wire(from.interval_millis, from.calls, from.edges, from.has_more_edges)?,
-            failing_targets: field::map("failing_targets", from.failing_targets, MAX_IMPORTS, |target| {
-                let service = field::nested("service", target.service)?;
-                Ok(((service, field::parse("cluster", &target.cluster)?), target.failing_millis))
-            })?,
+            traffic: report_from_wire(
+                from.interval_millis,
+                from.calls,
+                from.edges,
+                from.has_more_edges,
+            )?,
+            failing_targets: field::map(
+                "failing_targets",
+                from.failing_targets,
+                MAX_IMPORTS,
+                |target| {
+                    let service = field::nested("service", target.service)?;
+                    Ok((
+                        (service, field::parse("cluster", &target.cluster)?),
+                        target.failing_millis,
+                    ))
+                },
+            )?,
             proxies: field::map("proxies", from.proxies, MAX_PROXIES, |proxy| {
                 let problem = field::bounded("problem", proxy.problem, MAX_TEXT_BYTES)?;
                 let problem = (!problem.is_empty()).then_some(problem);
-                let state = ProxyState { connected_ms: proxy.connected_millis, problem };
+                let state = ProxyState {
+                    connected_ms: proxy.connected_millis,
+                    problem,
+                };
                 Ok((field::bounded("name", proxy.name, MAX_TEXT_BYTES)?, state))
             })?,
             failures: failures_from_wire(from.failures),
@@ -53,9 +69,12 @@ impl TryFrom<wire::Measurements> for Measurements {
                 MAX_PARTIAL_DRAINS + 1,
                 |(scope, count)| Ok((field::parse("scope", &scope)?, count)),
             )?,
-            policy_problems: field::list("policy_problems", from.policy_problems, MAX_PODS, |policy| {
-                field::bounded("", policy, MAX_TEXT_BYTES)
-            })?,
+            policy_problems: field::list(
+                "policy_problems",
+                from.policy_problems,
+                MAX_PODS,
+                |policy| field::bounded("", policy, MAX_TEXT_BYTES),
+            )?,
             pods_without_sidecar: field::list(
                 "pods_without_sidecar",
                 from.pods_without_sidecar,
@@ -68,7 +87,13 @@ impl TryFrom<wire::Measurements> for Measurements {
             })?,
             rules: field::map("rules", from.rules, MAX_RULES, |port| {
                 let rules = field::list("rules", port.rules, MAX_RULES, rule_from_wire)?;
-                Ok(((field::nested("service", port.service)?, field::port("port", port.port)?), rules))
+                Ok((
+                    (
+                        field::nested("service", port.service)?,
+                        field::port("port", port.port)?,
+                    ),
+                    rules,
+                ))
             })?,
         })
     }
@@ -88,19 +113,22 @@ impl From<&Measurements> for wire::Measurements {
             connected_millis: state.connected_ms,
             problem: state.problem.clone().unwrap_or_default(),
         };
-        let failing = |((service, cluster), millis): (&(ServiceId, ClusterId), &u64)| wire::FailingTarget {
-            service: Some(service.into()),
-            cluster: cluster.to_string(),
-            failing_millis: *millis,
-        };
+        let failing =
+            |((service, cluster), millis): (&(ServiceId, ClusterId), &u64)| wire::FailingTarget {
+                service: Some(service.into()),
+                cluster: cluster.to_string(),
+                failing_millis: *millis,
+            };
         let access = |(service, rules): (&ServiceId, &Vec<RouteRule>)| wire::AccessRules {
             service: Some(service.into()),
             rules: rules.iter().cloned().map(rule_to_wire).collect(),
         };
-        let rules = |((service, port), rules): (&(ServiceId, NonZeroU16), &Vec<RouteRule>)| wire::PortRules {
-            service: Some(service.into()),
-            port: port.get().into(),
-            rules: rules.iter().cloned().map(rule_to_wire).collect(),
+        let rules = |((service, port), rules): (&(ServiceId, NonZeroU16), &Vec<RouteRule>)| {
+            wire::PortRules {
+                service: Some(service.into()),
+                port: port.get().into(),
+                rules: rules.iter().cloned().map(rule_to_wire).collect(),
+            }
         };
         Self {
             cluster: String::new(),
@@ -132,14 +160,35 @@ impl From<&Measurements> for wire::Measurements {
 }
 
 fn agent_from_wire(from: wire::AgentReplica) -> Result<(String, AgentReplica), ConvertError> {
-    let wire::AgentReplica { name, version, is_leader, envoys } = from;
+    let wire::AgentReplica {
+        name,
+        version,
+        is_leader,
+        envoys,
+    } = from;
     let version = field::bounded("version", version, MAX_TEXT_BYTES)?;
-    Ok((field::bounded("name", name, MAX_TEXT_BYTES)?, AgentReplica { version, is_leader, envoys }))
+    Ok((
+        field::bounded("name", name, MAX_TEXT_BYTES)?,
+        AgentReplica {
+            version,
+            is_leader,
+            envoys,
+        },
+    ))
 }
 
 fn agent_to_wire((name, agent): (&String, &AgentReplica)) -> wire::AgentReplica {
-    let AgentReplica { version, is_leader, envoys } = agent.clone();
-    wire::AgentReplica { name: name.clone(), version, is_leader, envoys }
+    let AgentReplica {
+        version,
+        is_leader,
+        envoys,
+    } = agent.clone();
+    wire::AgentReplica {
+        name: name.clone(),
+        version,
+        is_leader,
+        envoys,
+    }
 }
 
 fn rule_from_wire(from: wire::RouteRule) -> Result<RouteRule, ConvertError> {
@@ -152,8 +201,20 @@ fn rule_from_wire(from: wire::RouteRule) -> Result<RouteRule, ConvertError> {
     })
 }
 
-fn rule_to_wire(RouteRule { source, clients, conditions, action }: RouteRule) -> wire::RouteRule {
-    wire::RouteRule { source, clients, conditions, action }
+fn rule_to_wire(
+    RouteRule {
+        source,
+        clients,
+        conditions,
+        action,
+    }: RouteRule,
+) -> wire::RouteRule {
+    wire::RouteRule {
+        source,
+        clients,
+        conditions,
+        action,
+    }
 }
 
 fn link_from_wire(from: wire::MeasuredLink) -> Result<(ClusterId, LinkSample), ConvertError> {
@@ -195,7 +256,9 @@ fn gateway_state(from: wire::GatewayState) -> Result<(String, GatewayState), Con
     let state = GatewayState {
         version: text("version", from.version)?,
         connected: from.connected,
-        problems: field::list("problems", from.problems, MAX_PROBLEMS, |problem| text("", problem))?,
+        problems: field::list("problems", from.problems, MAX_PROBLEMS, |problem| {
+            text("", problem)
+        })?,
     };
     Ok((text("name", from.name)?, state))
 }

@@ -9,21 +9,30 @@ use super::{ConvertError, Problem, field};
 use crate::federation as wire;
 use wire::failover_policy::Order as WireOrder;
 
-pub(super) fn from_wire(from: wire::FailoverPolicy) -> Result<(Scope, FailoverPolicy), ConvertError> {
+pub(super) fn from_wire(
+    from: wire::FailoverPolicy,
+) -> Result<(Scope, FailoverPolicy), ConvertError> {
     let order = match field::required("order", from.order)? {
         WireOrder::Region(_) => Order::Region,
         WireOrder::Latency(_) => Order::Latency,
-        WireOrder::Clusters(list) => Order::Clusters(field::texts("clusters", list.clusters, MAX_NAMED)?),
+        WireOrder::Clusters(list) => {
+            Order::Clusters(field::texts("clusters", list.clusters, MAX_NAMED)?)
+        }
         WireOrder::Weights(weights) => Order::Weights(field::list(
             "weights",
             weights.weights.into_iter().collect(),
             MAX_NAMED,
             |(cluster, weight): (String, u32)| {
-                Ok((field::parse("", &cluster)?, field::range("", weight, 1, MAX_WEIGHT)?))
+                Ok((
+                    field::parse("", &cluster)?,
+                    field::range("", weight, 1, MAX_WEIGHT)?,
+                ))
             },
         )?),
     };
-    let allowed = from.allowed_regions.map(|list| field::texts("allowed_regions", list.regions, MAX_NAMED));
+    let allowed = from
+        .allowed_regions
+        .map(|list| field::texts("allowed_regions", list.regions, MAX_NAMED));
     let min_clusters = field::range("min_clusters", from.min_clusters, 0, u8::MAX.into())?;
     let min_clusters = u8::try_from(min_clusters).unwrap_or(u8::MAX);
     let policy = FailoverPolicy {
@@ -32,13 +41,20 @@ pub(super) fn from_wire(from: wire::FailoverPolicy) -> Result<(Scope, FailoverPo
         max_share: percent("max_share_percent", from.max_share_percent)?,
         min_clusters,
         allowed_regions: allowed.transpose()?,
-        ramp_up: RampUp { hold_ms: from.hold_millis, ramp_ms: from.ramp_millis },
+        ramp_up: RampUp {
+            hold_ms: from.hold_millis,
+            ramp_ms: from.ramp_millis,
+        },
     };
     Ok((field::parse("scope", &from.scope)?, policy))
 }
 
 fn percent(name: &str, given: u32) -> Result<u8, ConvertError> {
-    let out_of_range = || Problem::OutOfRange { given: given.into(), min: 1, max: 100 };
+    let out_of_range = || Problem::OutOfRange {
+        given: given.into(),
+        min: 1,
+        max: 100,
+    };
     u8::try_from(given)
         .ok()
         .filter(|p| (1..=100).contains(p))
@@ -55,8 +71,10 @@ pub(super) fn to_wire((scope, from): (&Scope, &FailoverPolicy)) -> wire::Failove
                 clusters: clusters.iter().map(ToString::to_string).collect(),
             }),
             Order::Weights(weights) => {
-                let weights: BTreeMap<_, _> =
-                    weights.iter().map(|(cluster, weight)| (cluster.to_string(), *weight)).collect();
+                let weights: BTreeMap<_, _> = weights
+                    .iter()
+                    .map(|(cluster, weight)| (cluster.to_string(), *weight))
+                    .collect();
                 WireOrder::Weights(wire::ClusterWeights { weights })
             }
         }),
@@ -66,7 +84,9 @@ pub(super) fn to_wire((scope, from): (&Scope, &FailoverPolicy)) -> wire::Failove
         allowed_regions: from
             .allowed_regions
             .as_ref()
-            .map(|regions| wire::RegionList { regions: regions.iter().map(ToString::to_string).collect() }),
+            .map(|regions| wire::RegionList {
+                regions: regions.iter().map(ToString::to_string).collect(),
+            }),
         hold_millis: from.ramp_up.hold_ms,
         ramp_millis: from.ramp_up.ramp_ms,
     }

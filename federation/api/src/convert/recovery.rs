@@ -8,8 +8,12 @@ use wire::recovery::Since;
 pub(super) fn from_wire(from: Option<wire::Recovery>) -> Recovery {
     match from.and_then(|from| from.since) {
         None => Recovery::Stable,
-        Some(Since::LostUnixMillis(at)) => Recovery::Down { since: UnixMillis(at) },
-        Some(Since::BackUnixMillis(at)) => Recovery::Recovered { since: UnixMillis(at) },
+        Some(Since::LostUnixMillis(at)) => Recovery::Down {
+            since: UnixMillis(at),
+        },
+        Some(Since::BackUnixMillis(at)) => Recovery::Recovered {
+            since: UnixMillis(at),
+        },
     }
 }
 

@@ -11,7 +11,10 @@ use crate::federation as wire;
 pub const MAX_VERSION: usize = 64;
 
 /// Converts the registration of `cluster`, the cluster in the agent's certificate.
-pub fn registration(cluster: ClusterId, from: wire::Registration) -> Result<Registration, ConvertError> {
+pub fn registration(
+    cluster: ClusterId,
+    from: wire::Registration,
+) -> Result<Registration, ConvertError> {
     field::bounded("version", from.version, MAX_VERSION)?;
     Ok(Registration {
         cluster,

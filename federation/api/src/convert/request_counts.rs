@@ -8,8 +8,15 @@ use crate::federation as wire;
 
 impl From<&RequestCount> for wire::RequestCount {
     fn from(from: &RequestCount) -> Self {
-        let RequestCount { counter: Counter { id, ends }, requests } = *from;
-        Self { counter: id.to_vec(), ends_unix_millis: ends.0, requests }
+        let RequestCount {
+            counter: Counter { id, ends },
+            requests,
+        } = *from;
+        Self {
+            counter: id.to_vec(),
+            ends_unix_millis: ends.0,
+            requests,
+        }
     }
 }
 
@@ -19,11 +26,24 @@ impl TryFrom<wire::RequestCount> for RequestCount {
     fn try_from(from: wire::RequestCount) -> Result<Self, ConvertError> {
         let wrong_length = |id: Vec<u8>| {
             let (given, max) = (id.len() as u64, 16);
-            ConvertError::new("counter", Problem::OutOfRange { given, min: max, max })
+            ConvertError::new(
+                "counter",
+                Problem::OutOfRange {
+                    given,
+                    min: max,
+                    max,
+                },
+            )
         };
         let id = from.counter.try_into().map_err(wrong_length)?;
-        let counter = Counter { id, ends: UnixMillis(from.ends_unix_millis) };
-        Ok(Self { counter, requests: from.requests })
+        let counter = Counter {
+            id,
+            ends: UnixMillis(from.ends_unix_millis),
+        };
+        Ok(Self {
+            counter,
+            requests: from.requests,
+        })
     }
 }
 

@@ -17,6 +17,9 @@ impl TryFrom<wire::ServiceId> for ServiceId {
 
 impl From<&ServiceId> for wire::ServiceId {
     fn from(from: &ServiceId) -> Self {
-        Self { namespace: from.namespace.to_string(), name: from.name.to_string() }
+        Self {
+            namespace: from.namespace.to_string(),
+            name: from.name.to_string(),
+        }
     }
 }

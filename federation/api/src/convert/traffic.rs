@@ -14,14 +14,23 @@ const MAX_BUCKETS: usize = 256;
 impl TryFrom<wire::ClusterEdges> for TrafficReport {
     type Error = ConvertError;
     fn try_from(from: wire::ClusterEdges) -> Result<Self, ConvertError> {
-        report_from_wire(from.interval_millis, Vec::new(), from.edges, from.is_truncated)
+        report_from_wire(
+            from.interval_millis,
+            Vec::new(),
+            from.edges,
+            from.is_truncated,
+        )
     }
 }
 
 impl From<&TrafficReport> for wire::ClusterEdges {
     fn from(from: &TrafficReport) -> Self {
         let edges = edges_to_wire(&from.edges);
-        Self { interval_millis: from.interval_ms, edges, is_truncated: from.is_truncated }
+        Self {
+            interval_millis: from.interval_ms,
+            edges,
+            is_truncated: from.is_truncated,
+        }
     }
 }
 
@@ -36,7 +45,12 @@ pub fn report_from_wire(
     is_truncated: bool,
 ) -> Result<TrafficReport, ConvertError> {
     let imports = field::map("calls", calls, MAX_IMPORTS, import_from_wire)?;
-    Ok(TrafficReport { interval_ms, imports, edges: edges_from_wire(edges)?, is_truncated })
+    Ok(TrafficReport {
+        interval_ms,
+        imports,
+        edges: edges_from_wire(edges)?,
+        is_truncated,
+    })
 }
 
 /// A protocol of a later release counts as TCP, and its security as unknown.
@@ -59,10 +73,14 @@ fn edges_from_wire(from: Vec<wire::Edge>) -> Result<Edges, ConvertError> {
             source: field::nested("source", from.source)?,
             destination: field::nested("destination", from.destination)?,
         };
-        Ok((edge, stats_from_wire(field::required("calls", from.calls)?)?))
+        Ok((
+            edge,
+            stats_from_wire(field::required("calls", from.calls)?)?,
+        ))
     })?;
     let mut edges = Edges::new();
-    all.into_iter().for_each(|(edge, stats)| edges.entry(edge.into()).or_default().add(&stats));
+    all.into_iter()
+        .for_each(|(edge, stats)| edges.entry(edge.into()).or_default().add(&stats));
     Ok(edges)
 }
 
@@ -96,7 +114,11 @@ pub fn edges_to_wire(from: &Edges) -> Vec<wire::Edge> {
 impl TryFrom<wire::WorkloadId> for WorkloadId {
     type Error = ConvertError;
     fn try_from(from: wire::WorkloadId) -> Result<Self, ConvertError> {
-        Ok(Self::new(field::optional("cluster", &from.cluster)?, &from.namespace, &from.name))
+        Ok(Self::new(
+            field::optional("cluster", &from.cluster)?,
+            &from.namespace,
+            &from.name,
+        ))
     }
 }
 
@@ -144,7 +166,11 @@ fn stats_from_wire(from: wire::Calls) -> Result<TrafficStats, ConvertError> {
 /// Converts the traffic to one imported service.
 pub fn import_to_wire(((service, target), stats): (&ImportKey, &TrafficStats)) -> wire::Calls {
     let target_cluster = field::text_or_empty(target.as_ref());
-    wire::Calls { service: Some(service.into()), target_cluster, ..stats_to_wire(stats) }
+    wire::Calls {
+        service: Some(service.into()),
+        target_cluster,
+        ..stats_to_wire(stats)
+    }
 }
 
 fn stats_to_wire(stats: &TrafficStats) -> wire::Calls {

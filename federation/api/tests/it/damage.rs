@@ -39,7 +39,10 @@ pub(crate) fn damaged(message: &impl Message, damages: &[Damage]) -> Vec<u8> {
             Damage::Remove(at) => drop(bytes.remove(at.index(len))),
             Damage::Truncate(at) => bytes.truncate(at.index(len)),
             Damage::Repeat(from, to) => {
-                let (from, to) = (from.index(len).min(to.index(len)), from.index(len).max(to.index(len)));
+                let (from, to) = (
+                    from.index(len).min(to.index(len)),
+                    from.index(len).max(to.index(len)),
+                );
                 let again = bytes[from..to].to_vec();
                 bytes.extend(again);
             }
@@ -55,5 +58,8 @@ where
 {
     let mut message = valid;
     change(&mut message);
-    T::try_from(message).err().map(|e| e.to_string()).unwrap_or_default()
+    T::try_from(message)
+        .err()
+        .map(|e| e.to_string())
+        .unwrap_or_default()
 }

@@ -21,7 +21,10 @@ pub(crate) fn generate_files(
     let mut compiler =
         Compiler::new(["proto", "../../federation/api/proto"].map(|path| crate_dir().join(path)))?;
     // Required for the documentation of the generated types.
-    compiler.include_source_info(true).include_imports(true).open_files(protos)?;
+    compiler
+        .include_source_info(true)
+        .include_imports(true)
+        .open_files(protos)?;
     config
         .out_dir(out)
         // Sorted maps give equal messages the same encoding.
@@ -36,7 +39,10 @@ fn files_in(dir: &Path) -> anyhow::Result<BTreeMap<String, String>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
-        files.insert(entry.file_name().to_string_lossy().into_owned(), fs::read_to_string(entry.path())?);
+        files.insert(
+            entry.file_name().to_string_lossy().into_owned(),
+            fs::read_to_string(entry.path())?,
+        );
     }
     Ok(files)
 }
@@ -49,7 +55,10 @@ pub(crate) fn assert_code_is_current(
     let fresh = files_in(fresh.path())?;
     let checked_in = crate_dir().join("src/gen");
     if std::env::var_os("ISTHMUS_REGENERATE").is_some() {
-        for name in files_in(&checked_in)?.keys().filter(|name| !fresh.contains_key(*name)) {
+        for name in files_in(&checked_in)?
+            .keys()
+            .filter(|name| !fresh.contains_key(*name))
+        {
             fs::remove_file(checked_in.join(name))?;
         }
         for (name, content) in &fresh {
@@ -63,7 +72,10 @@ pub(crate) fn assert_code_is_current(
         "the set of files differs; regenerate the code"
     );
     for (name, content) in &fresh {
-        assert!(present.get(name) == Some(content), "{name} is outdated; regenerate the code");
+        assert!(
+            present.get(name) == Some(content),
+            "{name} is outdated; regenerate the code"
+        );
     }
     Ok(())
 }

@@ -11,7 +11,9 @@ use federation_model::bundle::CaCertificate;
 use federation_model::capacity::Utilization;
 use federation_model::command::Registration;
 use federation_model::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
-use federation_model::export::{InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy};
+use federation_model::export::{
+    InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy,
+};
 use federation_model::global_host::{HostGrant, IngressHost};
 use federation_model::health::FailureKind;
 use federation_model::link::{Link, Percentiles};
@@ -28,12 +30,13 @@ use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 
-pub(crate) fn label<T: std::str::FromStr<Err: std::fmt::Debug> + std::fmt::Debug>() -> impl Strategy<Value = T>
-{
+pub(crate) fn label<T: std::str::FromStr<Err: std::fmt::Debug> + std::fmt::Debug>()
+-> impl Strategy<Value = T> {
     "[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?".prop_map(|text| text.parse().unwrap())
 }
 
-fn topology<T: std::str::FromStr<Err: std::fmt::Debug> + std::fmt::Debug>() -> impl Strategy<Value = T> {
+fn topology<T: std::str::FromStr<Err: std::fmt::Debug> + std::fmt::Debug>()
+-> impl Strategy<Value = T> {
     "[A-Za-z0-9._-]{1,63}".prop_map(|text| text.parse().unwrap())
 }
 
@@ -46,8 +49,15 @@ fn instance() -> impl Strategy<Value = InstanceId> {
 }
 
 pub(crate) fn spiffe_id() -> impl Strategy<Value = SpiffeId> {
-    ("[a-z0-9._-]{1,40}", vec("[A-Za-z0-9_-][A-Za-z0-9._-]{0,9}", 1..5))
-        .prop_map(|(domain, path)| format!("spiffe://{domain}/{}", path.join("/")).parse().unwrap())
+    (
+        "[a-z0-9._-]{1,40}",
+        vec("[A-Za-z0-9_-][A-Za-z0-9._-]{0,9}", 1..5),
+    )
+        .prop_map(|(domain, path)| {
+            format!("spiffe://{domain}/{}", path.join("/"))
+                .parse()
+                .unwrap()
+        })
 }
 
 pub(crate) fn service_id() -> impl Strategy<Value = ServiceId> {
@@ -70,10 +80,12 @@ pub(crate) fn socket_address() -> impl Strategy<Value = SocketAddr> {
 }
 
 fn gateway() -> impl Strategy<Value = Gateway> {
-    (socket_address(), option::of(topology()), 1..=1_000u32).prop_map(|(address, zone, weight)| Gateway {
-        address,
-        zone,
-        weight,
+    (socket_address(), option::of(topology()), 1..=1_000u32).prop_map(|(address, zone, weight)| {
+        Gateway {
+            address,
+            zone,
+            weight,
+        }
     })
 }
 
@@ -89,14 +101,19 @@ fn named_gateway(gateway: &Gateway) -> NamedGateway {
 
 fn lease() -> impl Strategy<Value = Lease> {
     prop_oneof![
-        (instance(), any::<u64>())
-            .prop_map(|(instance, until)| Lease::Held { instance, until: UnixMillis(until) }),
+        (instance(), any::<u64>()).prop_map(|(instance, until)| Lease::Held {
+            instance,
+            until: UnixMillis(until)
+        }),
         any::<u64>().prop_map(|at| Lease::Expired { at: UnixMillis(at) }),
     ]
 }
 
 fn drain_scope() -> impl Strategy<Value = DrainScope> {
-    prop_oneof![service_id().prop_map(DrainScope::Service), topology().prop_map(DrainScope::Zone)]
+    prop_oneof![
+        service_id().prop_map(DrainScope::Service),
+        topology().prop_map(DrainScope::Zone)
+    ]
 }
 
 fn rate() -> impl Strategy<Value = Rate> {
@@ -108,12 +125,21 @@ fn global_host() -> impl Strategy<Value = GlobalHost> {
 }
 
 fn ingress_host() -> impl Strategy<Value = IngressHost> {
-    (btree_set(ip(), 0..3), option::of(Just("lb.example".parse().unwrap())), any::<bool>())
-        .prop_map(|(addresses, alias, is_ready)| IngressHost { addresses, alias, is_ready })
+    (
+        btree_set(ip(), 0..3),
+        option::of(Just("lb.example".parse().unwrap())),
+        any::<bool>(),
+    )
+        .prop_map(|(addresses, alias, is_ready)| IngressHost {
+            addresses,
+            alias,
+            is_ready,
+        })
 }
 
 fn host_grant() -> impl Strategy<Value = HostGrant> {
-    (any::<u8>(), option::of(1..=1_000_u32)).prop_map(|(priority, weight)| HostGrant { priority, weight })
+    (any::<u8>(), option::of(1..=1_000_u32))
+        .prop_map(|(priority, weight)| HostGrant { priority, weight })
 }
 
 pub(crate) fn active_drain() -> impl Strategy<Value = ActiveDrain> {
@@ -125,48 +151,87 @@ pub(crate) fn active_drain() -> impl Strategy<Value = ActiveDrain> {
             close_after_ms,
         },
     );
-    let drain = (any::<(u64, u64, u8, u8)>(), options).prop_map(|((at, duration_ms, from, to), options)| {
-        Drain { at: UnixMillis(at), duration_ms, from: from.into(), to: to.into(), options }
-    });
-    (label(), scope, drain, any::<Option<u32>>()).prop_map(|(cluster, scope, drain, open_connections)| {
-        ActiveDrain { cluster, scope, drain, open_connections }
-    })
+    let drain = (any::<(u64, u64, u8, u8)>(), options).prop_map(
+        |((at, duration_ms, from, to), options)| Drain {
+            at: UnixMillis(at),
+            duration_ms,
+            from: from.into(),
+            to: to.into(),
+            options,
+        },
+    );
+    (label(), scope, drain, any::<Option<u32>>()).prop_map(
+        |(cluster, scope, drain, open_connections)| ActiveDrain {
+            cluster,
+            scope,
+            drain,
+            open_connections,
+        },
+    )
 }
 
 pub(crate) fn rooms() -> impl Strategy<Value = Rooms> {
-    btree_map(service_id(), btree_map(label(), any::<u32>().prop_map(Utilization), 1..3), 0..3)
+    btree_map(
+        service_id(),
+        btree_map(label(), any::<u32>().prop_map(Utilization), 1..3),
+        0..3,
+    )
 }
 
 pub(crate) fn cluster() -> impl Strategy<Value = Cluster> {
     let place = (label(), option::of(topology()), option::of(topology()));
     let drains = btree_map(drain_scope(), any::<u8>().prop_map(Traffic::percent), 0..3);
-    let hosts =
-        (btree_map(global_host(), ingress_host(), 0..3), btree_map(global_host(), host_grant(), 0..3));
-    (label(), place, trust_domain(), vec(gateway(), 0..4), lease(), drains, hosts).prop_map(
-        |(id, (network, region, zone), trust_domain, gateways, lease, partial_traffic, hosts)| Cluster {
-            id,
-            network,
-            region,
-            zone,
-            trust_domain,
-            named_gateways: gateways.iter().map(named_gateway).collect(),
-            connectivity: gateways.first().map(|gateway| Connectivity {
-                no_inbound: gateway.weight % 2 == 0,
-                accepts_reverse_sessions: gateway.weight % 3 == 0,
-                is_relay: gateway.weight % 5 == 0,
-                relays: ["south".parse().unwrap()].into(),
-                private_gateways: vec![gateway.clone()],
-            }),
-            gateways,
-            lease,
-            traffic: Traffic::percent(40),
-            gateway_traffic: [(([192, 0, 2, 7], 15443).into(), Traffic::percent(70))].into(),
-            closing: partial_traffic.keys().skip(1).cloned().chain([DrainScope::Cluster]).collect(),
-            partial_traffic,
-            ingress_hosts: hosts.0,
-            host_grants: hosts.1,
-        },
+    let hosts = (
+        btree_map(global_host(), ingress_host(), 0..3),
+        btree_map(global_host(), host_grant(), 0..3),
+    );
+    (
+        label(),
+        place,
+        trust_domain(),
+        vec(gateway(), 0..4),
+        lease(),
+        drains,
+        hosts,
     )
+        .prop_map(
+            |(
+                id,
+                (network, region, zone),
+                trust_domain,
+                gateways,
+                lease,
+                partial_traffic,
+                hosts,
+            )| Cluster {
+                id,
+                network,
+                region,
+                zone,
+                trust_domain,
+                named_gateways: gateways.iter().map(named_gateway).collect(),
+                connectivity: gateways.first().map(|gateway| Connectivity {
+                    no_inbound: gateway.weight % 2 == 0,
+                    accepts_reverse_sessions: gateway.weight % 3 == 0,
+                    is_relay: gateway.weight % 5 == 0,
+                    relays: ["south".parse().unwrap()].into(),
+                    private_gateways: vec![gateway.clone()],
+                }),
+                gateways,
+                lease,
+                traffic: Traffic::percent(40),
+                gateway_traffic: [(([192, 0, 2, 7], 15443).into(), Traffic::percent(70))].into(),
+                closing: partial_traffic
+                    .keys()
+                    .skip(1)
+                    .cloned()
+                    .chain([DrainScope::Cluster])
+                    .collect(),
+                partial_traffic,
+                ingress_hosts: hosts.0,
+                host_grants: hosts.1,
+            },
+        )
 }
 
 pub(crate) fn registration() -> impl Strategy<Value = Registration> {
@@ -190,47 +255,82 @@ fn ca_id() -> impl Strategy<Value = CaId> {
 
 fn revoked() -> impl Strategy<Value = Revoked> {
     let serial = vec(any::<u8>(), 0..20).prop_map(|bytes| Serial::new(&bytes).unwrap());
-    prop_oneof![spiffe_id().prop_map(Revoked::Identity), serial.prop_map(Revoked::Certificate)]
+    prop_oneof![
+        spiffe_id().prop_map(Revoked::Identity),
+        serial.prop_map(Revoked::Certificate)
+    ]
 }
 
 /// A bundle as it is sent to gateways.
 pub(crate) fn bundle() -> impl Strategy<Value = Bundle> {
     let authorities = vec(vec(any::<u8>(), 0..100).prop_map(CaCertificate), 0..4);
     let sets = (btree_set(ca_id(), 0..3), btree_set(revoked(), 0..3));
-    (trust_domain(), authorities, any::<u64>(), any::<u32>(), sets).prop_map(
-        |(trust_domain, authorities, sequence, refresh_hint, (retired, revoked))| Bundle {
-            retired,
-            revoked,
-            ..Bundle::new(trust_domain, authorities, sequence, refresh_hint)
-        },
+    (
+        trust_domain(),
+        authorities,
+        any::<u64>(),
+        any::<u32>(),
+        sets,
     )
+        .prop_map(
+            |(trust_domain, authorities, sequence, refresh_hint, (retired, revoked))| Bundle {
+                retired,
+                revoked,
+                ..Bundle::new(trust_domain, authorities, sequence, refresh_hint)
+            },
+        )
 }
 
 /// A bundle as agents send and receive it.
 pub(crate) fn bundle_in_rotation() -> impl Strategy<Value = Bundle> {
-    let steps =
-        [Step::Requested, Step::Announced, Step::Distributed, Step::Active, Step::Retiring, Step::Removed];
+    let steps = [
+        Step::Requested,
+        Step::Announced,
+        Step::Distributed,
+        Step::Active,
+        Step::Retiring,
+        Step::Removed,
+    ];
     let target = prop_oneof![Just(RotationTarget::New), Just(RotationTarget::Old)];
     let progress = (proptest::sample::select(steps.to_vec()), target)
         .prop_map(|(step, target)| Progress { step, target });
-    (bundle(), option::of(ca_id()), option::of(progress)).prop_map(|(bundle, incoming, rotation)| Bundle {
-        incoming,
-        rotation,
-        ..bundle
-    })
+    (bundle(), option::of(ca_id()), option::of(progress)).prop_map(
+        |(bundle, incoming, rotation)| Bundle {
+            incoming,
+            rotation,
+            ..bundle
+        },
+    )
 }
 
 pub(crate) fn vip() -> impl Strategy<Value = (ServiceId, Vip)> {
-    (service_id(), any::<u32>(), any::<u128>())
-        .prop_map(|(service, v4, v6)| (service, Vip { v4: v4.into(), v6: v6.into() }))
+    (service_id(), any::<u32>(), any::<u128>()).prop_map(|(service, v4, v6)| {
+        (
+            service,
+            Vip {
+                v4: v4.into(),
+                v6: v6.into(),
+            },
+        )
+    })
 }
 
 /// Ports with unique names and numbers. A single port may be unnamed.
 fn ports() -> impl Strategy<Value = Vec<ServicePort>> {
     let app = || option::of("[a-z./]{1,20}");
-    let protocol = || prop_oneof![Just(Protocol::Tcp), Just(Protocol::Udp), Just(Protocol::Sctp)];
-    let named = (btree_set(label(), 0..5), btree_set((protocol(), port()), 5), vec(app(), 5)).prop_map(
-        |(names, numbers, apps): (BTreeSet<PortName>, _, _)| {
+    let protocol = || {
+        prop_oneof![
+            Just(Protocol::Tcp),
+            Just(Protocol::Udp),
+            Just(Protocol::Sctp)
+        ]
+    };
+    let named = (
+        btree_set(label(), 0..5),
+        btree_set((protocol(), port()), 5),
+        vec(app(), 5),
+    )
+        .prop_map(|(names, numbers, apps): (BTreeSet<PortName>, _, _)| {
             let all = names.into_iter().zip(numbers).zip(apps);
             all.map(|((name, (protocol, port)), app_protocol)| ServicePort {
                 name: Some(name),
@@ -239,16 +339,23 @@ fn ports() -> impl Strategy<Value = Vec<ServicePort>> {
                 port,
             })
             .collect()
-        },
-    );
+        });
     let unnamed = (protocol(), app(), port()).prop_map(|(protocol, app_protocol, port)| {
-        vec![ServicePort { name: None, protocol, app_protocol, port }]
+        vec![ServicePort {
+            name: None,
+            protocol,
+            app_protocol,
+            port,
+        }]
     });
     prop_oneof![4 => named, 1 => unnamed]
 }
 
 pub(crate) fn scope() -> impl Strategy<Value = ExportScope> {
-    prop_oneof![Just(ExportScope::All), btree_set(label(), 0..4).prop_map(ExportScope::Clusters)]
+    prop_oneof![
+        Just(ExportScope::All),
+        btree_set(label(), 0..4).prop_map(ExportScope::Clusters)
+    ]
 }
 
 fn mtls() -> impl Strategy<Value = MtlsMode> {
@@ -267,25 +374,49 @@ fn locality() -> impl Strategy<Value = Locality> {
 }
 
 fn endpoint() -> impl Strategy<Value = Endpoint> {
-    (ip(), option::of(label()), option::of(topology()), any::<bool>()).prop_map(
-        |(address, hostname, zone, ready)| Endpoint {
+    (
+        ip(),
+        option::of(label()),
+        option::of(topology()),
+        any::<bool>(),
+    )
+        .prop_map(|(address, hostname, zone, ready)| Endpoint {
             address,
             hostname,
             zone,
             ready,
             vip_service: ready.then(|| "pod".parse().unwrap()),
-        },
-    )
+        })
 }
 
 fn endpoint_list() -> impl Strategy<Value = EndpointList> {
     let state = prop::sample::select(
-        &[EndpointState::Ready, EndpointState::Terminating, EndpointState::NotReady][..],
+        &[
+            EndpointState::Ready,
+            EndpointState::Terminating,
+            EndpointState::NotReady,
+        ][..],
     );
-    let class = (option::of(spiffe_id()), metadata(), btree_set(any::<NonZeroU16>(), 0..3))
-        .prop_map(|(identity, labels, ports)| Arc::new(EndpointClass { identity, labels, ports }));
-    let endpoint = (state, option::of(topology()), option::of(label()), class)
-        .prop_map(|(state, zone, hostname, class)| ListedEndpoint { state, zone, hostname, class });
+    let class = (
+        option::of(spiffe_id()),
+        metadata(),
+        btree_set(any::<NonZeroU16>(), 0..3),
+    )
+        .prop_map(|(identity, labels, ports)| {
+            Arc::new(EndpointClass {
+                identity,
+                labels,
+                ports,
+            })
+        });
+    let endpoint = (state, option::of(topology()), option::of(label()), class).prop_map(
+        |(state, zone, hostname, class)| ListedEndpoint {
+            state,
+            zone,
+            hostname,
+            class,
+        },
+    );
     btree_map(any::<u64>().prop_map(EndpointId), endpoint, 0..4).prop_map(EndpointList::from_iter)
 }
 
@@ -303,29 +434,42 @@ fn session_affinity() -> impl Strategy<Value = SessionAffinity> {
 type Behavior = (InternalTrafficPolicy, Option<String>, BTreeSet<IpFamily>);
 
 fn behavior() -> impl Strategy<Value = Behavior> {
-    let policy = prop_oneof![Just(InternalTrafficPolicy::Cluster), Just(InternalTrafficPolicy::Local)];
+    let policy = prop_oneof![
+        Just(InternalTrafficPolicy::Cluster),
+        Just(InternalTrafficPolicy::Local)
+    ];
     let family = prop_oneof![Just(IpFamily::IPv4), Just(IpFamily::IPv6)];
-    (policy, option::of("[a-zA-Z./]{1,30}"), btree_set(family, 0..=2))
+    (
+        policy,
+        option::of("[a-zA-Z./]{1,30}"),
+        btree_set(family, 0..=2),
+    )
 }
 
 fn recovery() -> impl Strategy<Value = Recovery> {
     prop_oneof![
         Just(Recovery::Stable),
-        any::<u64>().prop_map(|at| Recovery::Down { since: UnixMillis(at) }),
-        any::<u64>().prop_map(|at| Recovery::Recovered { since: UnixMillis(at) }),
+        any::<u64>().prop_map(|at| Recovery::Down {
+            since: UnixMillis(at)
+        }),
+        any::<u64>().prop_map(|at| Recovery::Recovered {
+            since: UnixMillis(at)
+        }),
     ]
 }
 
 fn link() -> impl Strategy<Value = Link> {
     let round_trip = || any::<u32>().prop_map(RoundTrip::from);
-    let percentiles =
-        (round_trip(), round_trip(), round_trip()).prop_map(|(p50, p90, p99)| Percentiles { p50, p90, p99 });
-    (option::of(percentiles), 0..=100_u8, recovery()).prop_map(|(round_trip, loss_percent, recovery)| Link {
-        round_trip,
-        loss_percent,
-        recovery,
-        relays: vec!["south".parse().unwrap(); usize::from(loss_percent % 2)],
-    })
+    let percentiles = (round_trip(), round_trip(), round_trip())
+        .prop_map(|(p50, p90, p99)| Percentiles { p50, p90, p99 });
+    (option::of(percentiles), 0..=100_u8, recovery()).prop_map(
+        |(round_trip, loss_percent, recovery)| Link {
+            round_trip,
+            loss_percent,
+            recovery,
+            relays: vec!["south".parse().unwrap(); usize::from(loss_percent % 2)],
+        },
+    )
 }
 
 fn policy() -> impl Strategy<Value = FailoverPolicy> {
@@ -335,7 +479,8 @@ fn policy() -> impl Strategy<Value = FailoverPolicy> {
         vec(label(), 0..4).prop_map(Order::Clusters),
         btree_map(label(), 1..=1_000_000_u32, 0..4).prop_map(Order::Weights),
     ];
-    let ramp_up = (any::<u64>(), any::<u64>()).prop_map(|(hold_ms, ramp_ms)| RampUp { hold_ms, ramp_ms });
+    let ramp_up =
+        (any::<u64>(), any::<u64>()).prop_map(|(hold_ms, ramp_ms)| RampUp { hold_ms, ramp_ms });
     let allowed = option::of(btree_set(topology(), 0..4));
     (order, 1..=100_u8, 1..=100_u8, any::<u8>(), allowed, ramp_up).prop_map(
         |(order, threshold, max_share, min_clusters, allowed_regions, ramp_up)| FailoverPolicy {
@@ -355,15 +500,40 @@ pub(crate) fn failover_inputs() -> impl Strategy<Value = FailoverInputs> {
         label().prop_map(Scope::Namespace),
         service_id().prop_map(Scope::Service),
     ];
-    (btree_map(label(), link(), 0..4), btree_map(scope, policy(), 0..4))
+    (
+        btree_map(label(), link(), 0..4),
+        btree_map(scope, policy(), 0..4),
+    )
         .prop_map(|(links, policies)| FailoverInputs { links, policies })
 }
 
 pub(crate) fn export() -> impl Strategy<Value = Export> {
-    let identity = (label(), service_id(), any::<u64>(), any::<u64>(), option::of(rate()));
+    let identity = (
+        label(),
+        service_id(),
+        any::<u64>(),
+        any::<u64>(),
+        option::of(rate()),
+    );
     let kind = prop_oneof![Just(ExportKind::ClusterSetIp), Just(ExportKind::Headless)];
-    let content = (kind, ports(), session_affinity(), behavior(), metadata(), metadata(), scope(), mtls());
-    (identity, content, vec(locality(), 0..4), vec(endpoint(), 0..6), option::of(endpoint_list()), recovery())
+    let content = (
+        kind,
+        ports(),
+        session_affinity(),
+        behavior(),
+        metadata(),
+        metadata(),
+        scope(),
+        mtls(),
+    );
+    (
+        identity,
+        content,
+        vec(locality(), 0..4),
+        vec(endpoint(), 0..6),
+        option::of(endpoint_list()),
+        recovery(),
+    )
         .prop_map(
             |(
                 (cluster, service, first_seen, generation, capacity),
@@ -373,7 +543,8 @@ pub(crate) fn export() -> impl Strategy<Value = Export> {
                 endpoint_list,
                 recovery,
             )| {
-                let (kind, ports, session_affinity, behavior, labels, annotations, scope, mtls) = content;
+                let (kind, ports, session_affinity, behavior, labels, annotations, scope, mtls) =
+                    content;
                 let (internal_traffic_policy, traffic_distribution, ip_families) = behavior;
                 Export {
                     cluster,
@@ -393,7 +564,10 @@ pub(crate) fn export() -> impl Strategy<Value = Export> {
                     localities,
                     endpoints,
                     endpoint_list,
-                    policies: vec![SharedPolicy { name: "a".to_owned(), spec: "{}".to_owned() }],
+                    policies: vec![SharedPolicy {
+                        name: "a".to_owned(),
+                        spec: "{}".to_owned(),
+                    }],
                     recovery,
                     capacity,
                 }
@@ -411,57 +585,77 @@ pub(crate) fn item() -> impl Strategy<Value = Item> {
 }
 
 fn call_stats() -> impl Strategy<Value = TrafficStats> {
-    (any::<[u32; 5]>(), any::<[u64; 2]>(), vec((any::<u8>(), 1..9_u32), 0..4)).prop_map(
-        |(
-            [connections, failed_connections, requests, failed_requests, failed_attempts],
-            [sent, received],
-            buckets,
-        )| {
-            TrafficStats {
-                connections,
-                failed_connections,
-                requests,
-                failed_requests,
-                opaque_connections: if requests > 0 {
-                    [connections / 2, failed_connections / 2]
-                } else {
-                    [0; 2]
-                },
-                failed_attempts,
-                bytes_sent: sent,
-                bytes_received: received,
-                latencies: Latencies::from_buckets(buckets),
-            }
-        },
+    (
+        any::<[u32; 5]>(),
+        any::<[u64; 2]>(),
+        vec((any::<u8>(), 1..9_u32), 0..4),
     )
+        .prop_map(
+            |(
+                [
+                    connections,
+                    failed_connections,
+                    requests,
+                    failed_requests,
+                    failed_attempts,
+                ],
+                [sent, received],
+                buckets,
+            )| {
+                TrafficStats {
+                    connections,
+                    failed_connections,
+                    requests,
+                    failed_requests,
+                    opaque_connections: if requests > 0 {
+                        [connections / 2, failed_connections / 2]
+                    } else {
+                        [0; 2]
+                    },
+                    failed_attempts,
+                    bytes_sent: sent,
+                    bytes_received: received,
+                    latencies: Latencies::from_buckets(buckets),
+                }
+            },
+        )
 }
 
 pub(crate) fn measurements() -> impl Strategy<Value = Measurements> {
-    let gateway = (any::<bool>(), vec("[a-z]{1,9}", 0..3)).prop_map(|(connected, problems)| GatewayState {
-        version: "1".to_owned(),
-        connected,
-        problems,
-    });
+    let gateway =
+        (any::<bool>(), vec("[a-z]{1,9}", 0..3)).prop_map(|(connected, problems)| GatewayState {
+            version: "1".to_owned(),
+            connected,
+            problems,
+        });
     let calls = btree_map((service_id(), option::of(label())), call_stats(), 0..4);
     let gateways = btree_map("[a-z]{1,9}", gateway, 0..3);
-    let link = (any::<bool>(), option::of([1..9_u32, 1..9_u32, 1..9_u32]), any::<[u64; 2]>()).prop_map(
-        |(reachable, round_trip_micros, [probes, lost])| LinkSample {
-            reachable,
-            round_trip_micros,
-            probes,
-            lost,
-            last_minute: LinkCounters {
-                sent_bytes: 4,
-                received_bytes: 3,
-                sent_segments: 2,
-                retransmitted_segments: 1,
+    let link = (
+        any::<bool>(),
+        option::of([1..9_u32, 1..9_u32, 1..9_u32]),
+        any::<[u64; 2]>(),
+    )
+        .prop_map(
+            |(reachable, round_trip_micros, [probes, lost])| LinkSample {
+                reachable,
+                round_trip_micros,
+                probes,
+                lost,
+                last_minute: LinkCounters {
+                    sent_bytes: 4,
+                    received_bytes: 3,
+                    sent_segments: 2,
+                    retransmitted_segments: 1,
+                },
             },
-        },
-    );
+        );
     let links = btree_map(label(), link, 0..3);
     let failing = btree_map((service_id(), label()), any::<u64>(), 0..3);
-    let proxy = (any::<u64>(), option::of("[a-z]{1,9}"))
-        .prop_map(|(connected_ms, problem)| ProxyState { connected_ms, problem });
+    let proxy =
+        (any::<u64>(), option::of("[a-z]{1,9}")).prop_map(|(connected_ms, problem)| ProxyState {
+            connected_ms,
+            problem,
+        });
     let texts = ["[a-z]{0,9}", "[a-z]{0,9}", "[a-z]{0,9}", "[a-z]{0,9}"];
     let rule = texts.prop_map(|[source, clients, conditions, action]| RouteRule {
         source,
@@ -470,35 +664,67 @@ pub(crate) fn measurements() -> impl Strategy<Value = Measurements> {
         action,
     });
     let rules = btree_map((service_id(), any::<NonZeroU16>()), vec(rule, 1..3), 0..3);
-    let proxies = (btree_map("[a-z]{1,9}", proxy, 0..3), btree_set("[a-z]{1,9}", 0..3), rules);
-    let load = (btree_map(service_id(), rate(), 0..3), btree_map(drain_scope(), any::<u32>(), 0..3));
-    (failover_inputs(), (gateways, proxies), (calls, failing), links, any::<[u32; 2]>(), load).prop_map(
-        |(inputs, (gateways, proxies), (calls, failing_targets), links, [envoys, interval_ms], load)| {
-            let edge = testing::edge("demo/a@east", "b.demo.svc.cluster.local", "@west");
-            Measurements {
-                traffic: TrafficReport {
-                    interval_ms,
-                    edges: calls.values().map(|stats| (edge.clone().into(), stats.clone())).collect(),
-                    imports: calls,
-                    is_truncated: envoys % 2 == 0,
-                },
-                links,
-                version: "2".to_owned(),
-                agents: [("a".to_owned(), AgentReplica { version: "3".to_owned(), is_leader: true, envoys })]
-                    .into(),
-                inputs: Arc::new(inputs),
-                gateways,
-                envoys,
-                failing_targets,
-                proxies: proxies.0,
-                failures: [(FailureKind::WritesRejected, vec!["quota".to_owned()])].into(),
-                policy_problems: proxies.1.iter().rev().cloned().collect(),
-                pods_without_sidecar: proxies.1,
-                access: [("demo/a".parse().unwrap(), vec![RouteRule::default()])].into(),
-                rules: proxies.2,
-                demand: load.0,
-                drained_connections: load.1,
-            }
-        },
+    let proxies = (
+        btree_map("[a-z]{1,9}", proxy, 0..3),
+        btree_set("[a-z]{1,9}", 0..3),
+        rules,
+    );
+    let load = (
+        btree_map(service_id(), rate(), 0..3),
+        btree_map(drain_scope(), any::<u32>(), 0..3),
+    );
+    (
+        failover_inputs(),
+        (gateways, proxies),
+        (calls, failing),
+        links,
+        any::<[u32; 2]>(),
+        load,
     )
+        .prop_map(
+            |(
+                inputs,
+                (gateways, proxies),
+                (calls, failing_targets),
+                links,
+                [envoys, interval_ms],
+                load,
+            )| {
+                let edge = testing::edge("demo/a@east", "b.demo.svc.cluster.local", "@west");
+                Measurements {
+                    traffic: TrafficReport {
+                        interval_ms,
+                        edges: calls
+                            .values()
+                            .map(|stats| (edge.clone().into(), stats.clone()))
+                            .collect(),
+                        imports: calls,
+                        is_truncated: envoys % 2 == 0,
+                    },
+                    links,
+                    version: "2".to_owned(),
+                    agents: [(
+                        "a".to_owned(),
+                        AgentReplica {
+                            version: "3".to_owned(),
+                            is_leader: true,
+                            envoys,
+                        },
+                    )]
+                    .into(),
+                    inputs: Arc::new(inputs),
+                    gateways,
+                    envoys,
+                    failing_targets,
+                    proxies: proxies.0,
+                    failures: [(FailureKind::WritesRejected, vec!["quota".to_owned()])].into(),
+                    policy_problems: proxies.1.iter().rev().cloned().collect(),
+                    pods_without_sidecar: proxies.1,
+                    access: [("demo/a".parse().unwrap(), vec![RouteRule::default()])].into(),
+                    rules: proxies.2,
+                    demand: load.0,
+                    drained_connections: load.1,
+                }
+            },
+        )
 }

@@ -205,7 +205,10 @@ pub struct OutputArgs {
 impl OutputArgs {
     /// The output directory with its overwrite mode.
     pub fn dir(&self) -> OutputDir<'_> {
-        OutputDir { path: &self.out, overwrite: self.force }
+        OutputDir {
+            path: &self.out,
+            overwrite: self.force,
+        }
     }
 }
 

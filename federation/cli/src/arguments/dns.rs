@@ -62,7 +62,12 @@ pub enum DnsCommand {
         #[arg(long, value_name = "CLUSTER")]
         from: ClusterId,
         /// Type of the records: A, AAAA, SRV or another.
-        #[arg(long = "type", value_name = "TYPE", default_value = "A", ignore_case = true)]
+        #[arg(
+            long = "type",
+            value_name = "TYPE",
+            default_value = "A",
+            ignore_case = true
+        )]
         record_type: String,
     },
     /// Set the clusters that may serve a global host.
@@ -95,7 +100,11 @@ pub enum DnsCommand {
         #[arg(long = "name-server", value_name = "NAME=ADDRESS", value_parser = parse_name_server)]
         name_servers: Vec<NameServerArg>,
         /// Read the name server of this kubeconfig context from its Service isthmus-global-dns. Repeat it for each cluster.
-        #[arg(long = "context", value_name = "NAME", required_unless_present = "name_servers")]
+        #[arg(
+            long = "context",
+            value_name = "NAME",
+            required_unless_present = "name_servers"
+        )]
         contexts: Vec<String>,
         /// System namespace.
         #[arg(long, value_name = "NAMESPACE", default_value = "isthmus-system")]
@@ -162,8 +171,14 @@ fn parse_name(text: &str) -> Result<GlobalHost, String> {
 }
 
 fn parse_address(text: &str) -> Result<(IpAddr, Option<u16>), String> {
-    let with_port = || text.parse().map(|address: SocketAddr| (address.ip(), Some(address.port())));
-    let parsed = text.parse().map(|address| (address, None)).or_else(|_| with_port());
+    let with_port = || {
+        text.parse()
+            .map(|address: SocketAddr| (address.ip(), Some(address.port())))
+    };
+    let parsed = text
+        .parse()
+        .map(|address| (address, None))
+        .or_else(|_| with_port());
     parsed.map_err(|_| format!("{text} is not an IP address"))
 }
 
@@ -172,16 +187,26 @@ fn parse_resolver(text: &str) -> Result<SocketAddr, String> {
 }
 
 fn parse_name_server(text: &str) -> Result<NameServerArg, String> {
-    let (name, address) =
-        text.split_once('=').ok_or("use NAME=ADDRESS, for example ns-east.example.com=192.0.2.53")?;
+    let (name, address) = text
+        .split_once('=')
+        .ok_or("use NAME=ADDRESS, for example ns-east.example.com=192.0.2.53")?;
     let (address, port) = parse_address(address)?;
-    Ok(NameServerArg { name: parse_name(name)?, address, port })
+    Ok(NameServerArg {
+        name: parse_name(name)?,
+        address,
+        port,
+    })
 }
 
 fn parse_weight(text: &str) -> Result<(ClusterId, u32), String> {
-    let (cluster, weight) = text.split_once('=').ok_or("use CLUSTER=WEIGHT, for example east=3")?;
-    let weight = weight.parse().ok().filter(|weight| (1..=MAX_WEIGHT).contains(weight));
-    let weight =
-        weight.ok_or_else(|| format!("use a weight from 1 to {MAX_WEIGHT}, or leave the cluster out"))?;
+    let (cluster, weight) = text
+        .split_once('=')
+        .ok_or("use CLUSTER=WEIGHT, for example east=3")?;
+    let weight = weight
+        .parse()
+        .ok()
+        .filter(|weight| (1..=MAX_WEIGHT).contains(weight));
+    let weight = weight
+        .ok_or_else(|| format!("use a weight from 1 to {MAX_WEIGHT}, or leave the cluster out"))?;
     Ok((cluster.parse().map_err(|error| format!("{error}"))?, weight))
 }

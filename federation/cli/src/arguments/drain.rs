@@ -91,6 +91,8 @@ impl ScopeArgs {
     /// The whole cluster if no argument is given.
     pub fn to_scope(&self) -> DrainScope {
         let service = self.service.clone().map(DrainScope::Service);
-        service.or_else(|| self.zone.clone().map(DrainScope::Zone)).unwrap_or_default()
+        service
+            .or_else(|| self.zone.clone().map(DrainScope::Zone))
+            .unwrap_or_default()
     }
 }

@@ -35,7 +35,11 @@ impl FromStr for DrainTarget {
             return Ok(Self::ClusterGateway(cluster.parse()?, address.parse()?));
         }
         // Cluster names have no colon; addresses with a port always do.
-        if text.contains(':') { Ok(Self::Gateway(text.parse()?)) } else { Ok(Self::Cluster(text.parse()?)) }
+        if text.contains(':') {
+            Ok(Self::Gateway(text.parse()?))
+        } else {
+            Ok(Self::Cluster(text.parse()?))
+        }
     }
 }
 
@@ -46,12 +50,26 @@ mod tests {
     #[test]
     fn drain_target_is_a_cluster_or_a_gateway_address() {
         let gateway = |address: &str| Ok(DrainTarget::Gateway(address.parse().unwrap()));
-        assert_eq!("west".parse(), Ok(DrainTarget::Cluster("west".parse().unwrap())));
+        assert_eq!(
+            "west".parse(),
+            Ok(DrainTarget::Cluster("west".parse().unwrap()))
+        );
         assert_eq!("192.0.2.7:15443".parse(), gateway("192.0.2.7:15443"));
-        assert_eq!("[2001:db8::7]:15443".parse(), gateway("[2001:db8::7]:15443"));
-        let of_west = DrainTarget::ClusterGateway("west".parse().unwrap(), "10.0.0.5:15443".parse().unwrap());
+        assert_eq!(
+            "[2001:db8::7]:15443".parse(),
+            gateway("[2001:db8::7]:15443")
+        );
+        let of_west =
+            DrainTarget::ClusterGateway("west".parse().unwrap(), "10.0.0.5:15443".parse().unwrap());
         assert_eq!("west/10.0.0.5:15443".parse(), Ok(of_west));
-        for invalid in ["", "West", "192.0.2.7", "west:15443", "west/", "/10.0.0.5:15443"] {
+        for invalid in [
+            "",
+            "West",
+            "192.0.2.7",
+            "west:15443",
+            "west/",
+            "/10.0.0.5:15443",
+        ] {
             assert!(invalid.parse::<DrainTarget>().is_err(), "{invalid}");
         }
     }

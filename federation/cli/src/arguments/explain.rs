@@ -29,7 +29,9 @@ fn parse_path(text: &str) -> Result<String, String> {
 }
 
 fn parse_header(text: &str) -> Result<String, String> {
-    let is_valid = text.split_once(':').is_some_and(|(name, _)| !name.trim().is_empty());
+    let is_valid = text
+        .split_once(':')
+        .is_some_and(|(name, _)| !name.trim().is_empty());
     is_valid
         .then(|| text.to_owned())
         .ok_or_else(|| "use a name and a value, for example 'end-user: jason'".to_owned())

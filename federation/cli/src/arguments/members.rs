@@ -95,7 +95,9 @@ mod tests {
 
     fn parse(line: &str) -> Option<Verb> {
         let arguments = std::iter::once("isthmus").chain(line.split(' '));
-        Arguments::try_parse_from(arguments).ok().map(|arguments| arguments.verb)
+        Arguments::try_parse_from(arguments)
+            .ok()
+            .map(|arguments| arguments.verb)
     }
 
     #[test]
@@ -103,7 +105,10 @@ mod tests {
         let members = |command| Some(Verb::Members { command });
         assert_eq!(parse("members"), members(None));
         assert_eq!(parse("members list"), members(Some(MembersCommand::List)));
-        assert_eq!(parse("members promote 4"), members(Some(MembersCommand::Promote { id: 4 })));
+        assert_eq!(
+            parse("members promote 4"),
+            members(Some(MembersCommand::Promote { id: 4 }))
+        );
         let add = MembersCommand::Add {
             id: 4,
             api: "a:1".to_owned(),
@@ -112,12 +117,21 @@ mod tests {
             promote: false,
             timeout: 300,
         };
-        assert_eq!(parse("members add 4 --api a:1 --raft a:2 --wait"), members(Some(add)));
+        assert_eq!(
+            parse("members add 4 --api a:1 --raft a:2 --wait"),
+            members(Some(add))
+        );
         let transfer = MembersCommand::TransferLeadership { to: Some(2) };
-        assert_eq!(parse("members transfer-leadership --to 2"), members(Some(transfer)));
-        for invalid in
-            ["members add 4", "members add 4 --api a --raft a:2", "members remove", "members remove x"]
-        {
+        assert_eq!(
+            parse("members transfer-leadership --to 2"),
+            members(Some(transfer))
+        );
+        for invalid in [
+            "members add 4",
+            "members add 4 --api a --raft a:2",
+            "members remove",
+            "members remove x",
+        ] {
             assert_eq!(parse(invalid), None, "{invalid}");
         }
     }

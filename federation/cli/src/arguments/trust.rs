@@ -152,7 +152,10 @@ pub enum ClustersCommand {
 
 fn parse_revoked(text: &str) -> Result<Revoked, String> {
     if text.contains("://") {
-        return text.parse().map(Revoked::Identity).map_err(|error| format!("{error}"));
+        return text
+            .parse()
+            .map(Revoked::Identity)
+            .map_err(|error| format!("{error}"));
     }
     text.parse()
         .map(Revoked::Certificate)
@@ -165,8 +168,14 @@ mod tests {
 
     #[test]
     fn revoke_takes_a_spiffe_id_or_a_serial_number() {
-        assert!(matches!(parse_revoked("spiffe://east.lab/a"), Ok(Revoked::Identity(_))));
-        assert!(matches!(parse_revoked("4f:0a"), Ok(Revoked::Certificate(_))));
+        assert!(matches!(
+            parse_revoked("spiffe://east.lab/a"),
+            Ok(Revoked::Identity(_))
+        ));
+        assert!(matches!(
+            parse_revoked("4f:0a"),
+            Ok(Revoked::Certificate(_))
+        ));
         for invalid in ["spiffe://east.lab", "https://east.lab/a", "east.lab/a", ""] {
             assert!(parse_revoked(invalid).is_err(), "{invalid}");
         }

@@ -14,7 +14,10 @@ pub(crate) fn parse_service(text: &str) -> Result<ServiceId, String> {
         return text.parse().map_err(|error| format!("{error}"));
     }
     let host = text.strip_suffix('.').unwrap_or(&text);
-    let short = SUFFIXES.iter().find_map(|suffix| host.strip_suffix(suffix)).unwrap_or(host);
+    let short = SUFFIXES
+        .iter()
+        .find_map(|suffix| host.strip_suffix(suffix))
+        .unwrap_or(host);
     let Some((name, namespace)) = short.split_once('.') else {
         return Err("the namespace is missing; use echo.demo or demo/echo".to_owned());
     };
@@ -31,8 +34,12 @@ pub(super) fn parse_service_or_host(text: &str) -> Result<ServiceId, String> {
 /// Parses `namespace/name` of an object whose name can have dots.
 pub(super) fn parse_key(text: &str) -> Result<String, String> {
     let is_valid = |part: &str| part.split('.').all(|label| parse_dns_label(label).is_ok());
-    let is_key = text.split_once('/').is_some_and(|(namespace, name)| is_valid(namespace) && is_valid(name));
-    is_key.then(|| text.to_owned()).ok_or_else(|| "use NAMESPACE/NAME, for example shop/edge".to_owned())
+    let is_key = text
+        .split_once('/')
+        .is_some_and(|(namespace, name)| is_valid(namespace) && is_valid(name));
+    is_key
+        .then(|| text.to_owned())
+        .ok_or_else(|| "use NAMESPACE/NAME, for example shop/edge".to_owned())
 }
 
 /// Parses the name of a namespace or Secret (RFC 1123 label).
@@ -43,7 +50,8 @@ pub(super) fn parse_dns_label(text: &str) -> Result<String, String> {
         && !text.starts_with('-')
         && !text.ends_with('-');
     valid.then(|| text.to_owned()).ok_or_else(|| {
-        "use at most 63 lower-case letters, digits and dashes, with no dash at either end".to_owned()
+        "use at most 63 lower-case letters, digits and dashes, with no dash at either end"
+            .to_owned()
     })
 }
 
@@ -61,7 +69,9 @@ pub(super) fn parse_seconds(text: &str) -> Result<u64, String> {
     let number: u64 = text
         .strip_suffix(unit)
         .and_then(|digits| digits.parse().ok())
-        .ok_or_else(|| "use a whole number with the unit s, m, h or d, for example 30m".to_owned())?;
+        .ok_or_else(|| {
+            "use a whole number with the unit s, m, h or d, for example 30m".to_owned()
+        })?;
     match number.checked_mul(unit_seconds) {
         Some(0) => Err("the duration must be at least 1s".to_owned()),
         Some(seconds) if seconds <= MAX => Ok(seconds),
@@ -110,9 +120,21 @@ mod tests {
             "echo.demo.svc.clusterset.local.",
         ] {
             let service = parse_service(text).unwrap();
-            assert_eq!((service.namespace.as_str(), service.name.as_str()), ("demo", "echo"), "{text}");
+            assert_eq!(
+                (service.namespace.as_str(), service.name.as_str()),
+                ("demo", "echo"),
+                "{text}"
+            );
         }
-        for text in ["", "echo", "/", "demo/", "/echo", "a.b.c", "http://echo.demo/"] {
+        for text in [
+            "",
+            "echo",
+            "/",
+            "demo/",
+            "/echo",
+            "a.b.c",
+            "http://echo.demo/",
+        ] {
             assert!(parse_service(text).is_err(), "{text:?}");
         }
     }
@@ -129,10 +151,28 @@ mod tests {
 
     #[test]
     fn percentages_need_their_sign_and_have_bounds() {
-        for (text, thousandths) in [("1%", 10), ("0.1%", 1), (".5%", 5), ("12.5 %", 125), ("99.9%", 999)] {
+        for (text, thousandths) in [
+            ("1%", 10),
+            ("0.1%", 1),
+            (".5%", 5),
+            ("12.5 %", 125),
+            ("99.9%", 999),
+        ] {
             assert_eq!(parse_thousandths(text), Ok(thousandths), "{text:?}");
         }
-        for text in ["", "%", "1", "0.01", "0%", "0.05%", "1.%", "100%", "-1%", "+1%", "99999999999%"] {
+        for text in [
+            "",
+            "%",
+            "1",
+            "0.01",
+            "0%",
+            "0.05%",
+            "1.%",
+            "100%",
+            "-1%",
+            "+1%",
+            "99999999999%",
+        ] {
             assert!(parse_thousandths(text).is_err(), "{text:?}");
         }
     }

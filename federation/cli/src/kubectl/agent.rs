@@ -25,12 +25,22 @@ struct Replica {
 
 impl<'a> Agent<'a> {
     pub(crate) fn new(cluster: &'a KubectlArgs) -> Self {
-        Self { cluster, replicas: OnceCell::new() }
+        Self {
+            cluster,
+            replicas: OnceCell::new(),
+        }
     }
 
     /// Requests a page of one replica.
     pub(crate) async fn page(&self, path: &str) -> Result<String, Failure> {
-        self.get(self.replicas().await?.first().ok_or_else(|| no_agent(self.cluster))?, path).await
+        self.get(
+            self.replicas()
+                .await?
+                .first()
+                .ok_or_else(|| no_agent(self.cluster))?,
+            path,
+        )
+        .await
     }
 
     /// Requests a page of each replica, and returns it with the name of the pod. Each replica knows only its own proxies.
@@ -40,17 +50,27 @@ impl<'a> Agent<'a> {
             return Err(no_agent(self.cluster));
         }
         let pages = try_join_all(replicas.iter().map(|replica| self.get(replica, path))).await?;
-        Ok(replicas.iter().map(|replica| replica.pod.clone()).zip(pages).collect())
+        Ok(replicas
+            .iter()
+            .map(|replica| replica.pod.clone())
+            .zip(pages)
+            .collect())
     }
 
     async fn replicas(&self) -> Result<&Vec<Replica>, Failure> {
-        let replica = |pod| Replica { pod, pages: OnceCell::new() };
+        let replica = |pod| Replica {
+            pod,
+            pages: OnceCell::new(),
+        };
         let find = || async { Ok(pods(self.cluster).await?.into_iter().map(replica).collect()) };
         self.replicas.get_or_try_init(find).await
     }
 
     async fn get(&self, Replica { pod, pages }: &Replica, path: &str) -> Result<String, Failure> {
-        let (context, namespace) = (self.cluster.context.as_deref(), &self.cluster.system_namespace);
+        let (context, namespace) = (
+            self.cluster.context.as_deref(),
+            &self.cluster.system_namespace,
+        );
         let open = || Pages::open(pod, forward(context, namespace, pod, AGENT_PORT));
         pages.get_or_try_init(open).await?.get(path).await
     }
@@ -58,17 +78,42 @@ impl<'a> Agent<'a> {
 
 /// The pods of the agent: the ready ones, or all if none is ready.
 async fn pods(cluster: &KubectlArgs) -> Result<Vec<String>, Failure> {
-    let (context, namespace) = (cluster.context.as_deref(), cluster.system_namespace.as_str());
+    let (context, namespace) = (
+        cluster.context.as_deref(),
+        cluster.system_namespace.as_str(),
+    );
     let selector = "app.kubernetes.io/name=isthmus-agent";
     let columns = r#"jsonpath={range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}"#;
-    let found =
-        run(context, &["--namespace", namespace, "get", "pods", "-l", selector, "-o", columns]).await?;
+    let found = run(
+        context,
+        &[
+            "--namespace",
+            namespace,
+            "get",
+            "pods",
+            "-l",
+            selector,
+            "-o",
+            columns,
+        ],
+    )
+    .await?;
     let has_ready = found.lines().any(|line| line.ends_with(" True"));
-    let usable = found.lines().filter(|line| !has_ready || line.ends_with(" True"));
-    Ok(usable.filter_map(|line| Some(line.split_whitespace().next()?.to_owned())).collect())
+    let usable = found
+        .lines()
+        .filter(|line| !has_ready || line.ends_with(" True"));
+    Ok(usable
+        .filter_map(|line| Some(line.split_whitespace().next()?.to_owned()))
+        .collect())
 }
 
 fn no_agent(cluster: &KubectlArgs) -> Failure {
-    Failure::new(Kind::NotFound, format!("no agent runs in the namespace {}", cluster.system_namespace))
-        .hint("select another cluster or namespace with --context and --system-namespace")
+    Failure::new(
+        Kind::NotFound,
+        format!(
+            "no agent runs in the namespace {}",
+            cluster.system_namespace
+        ),
+    )
+    .hint("select another cluster or namespace with --context and --system-namespace")
 }

@@ -24,22 +24,36 @@ impl Cluster {
     pub(crate) async fn open(context: Option<&str>, namespace: &str) -> Result<Self, Failure> {
         let context = match context {
             Some(context) => context.to_owned(),
-            None => run(None, &["config", "current-context"]).await?.trim().to_owned(),
+            None => run(None, &["config", "current-context"])
+                .await?
+                .trim()
+                .to_owned(),
         };
         let paths = std::env::var_os("KUBECONFIG").unwrap_or_default();
-        let kubeconfig =
-            std::env::split_paths(&paths).filter_map(|path| std::path::absolute(path).ok()).collect();
-        Ok(Self { context, kubeconfig, namespace: namespace.to_owned() })
+        let kubeconfig = std::env::split_paths(&paths)
+            .filter_map(|path| std::path::absolute(path).ok())
+            .collect();
+        Ok(Self {
+            context,
+            kubeconfig,
+            namespace: namespace.to_owned(),
+        })
     }
 
     /// The same cluster with another namespace.
     pub(crate) fn in_namespace(&self, namespace: &str) -> Self {
-        Self { namespace: namespace.to_owned(), ..self.clone() }
+        Self {
+            namespace: namespace.to_owned(),
+            ..self.clone()
+        }
     }
 
     /// Gives a command the kubeconfig and the namespace.
     pub(crate) fn configure(&self, mut command: Command) -> Command {
-        command.env("KUBECONFIG", std::env::join_paths(&self.kubeconfig).unwrap_or_default());
+        command.env(
+            "KUBECONFIG",
+            std::env::join_paths(&self.kubeconfig).unwrap_or_default(),
+        );
         command.args(["--namespace", &self.namespace]);
         command
     }
@@ -53,20 +67,30 @@ impl Cluster {
         self.run_with(arguments, "").await
     }
 
-    pub(crate) async fn run_with(&self, arguments: &[&str], input: &str) -> Result<String, Failure> {
+    pub(crate) async fn run_with(
+        &self,
+        arguments: &[&str],
+        input: &str,
+    ) -> Result<String, Failure> {
         let mut kubectl = self.configure(command(Some(&self.context)));
         // `kubectl delete` rejects the objects of other namespaces if it is given one.
         if arguments.contains(&"--all-namespaces") {
             kubectl.arg("--namespace=");
         }
         kubectl.args(arguments);
-        execute(kubectl, input, &format!("--context {} {}", self.context, arguments.join(" "))).await
+        execute(
+            kubectl,
+            input,
+            &format!("--context {} {}", self.context, arguments.join(" ")),
+        )
+        .await
     }
 
     /// The objects that `kubectl get` finds. Missing objects and kinds are no error.
     pub(crate) async fn get(&self, arguments: &[&str]) -> Result<Vec<Value>, Failure> {
         objects(&unless_kind_is_missing(
-            self.run(&[&["get", "--ignore-not-found", "-o", "json"], arguments].concat()).await,
+            self.run(&[&["get", "--ignore-not-found", "-o", "json"], arguments].concat())
+                .await,
         )?)
     }
 
@@ -78,7 +102,14 @@ impl Cluster {
 
     /// Creates objects, and returns them as the API server does.
     pub(crate) async fn create(&self, items: &[Value]) -> Result<Vec<Value>, Failure> {
-        objects(&self.run_with(&["create", "--validate=false", "-o", "json", "-f", "-"], &list(items)).await?)
+        objects(
+            &self
+                .run_with(
+                    &["create", "--validate=false", "-o", "json", "-f", "-"],
+                    &list(items),
+                )
+                .await?,
+        )
     }
 
     /// Creates or updates objects. Server-side apply leaves no copy of a Secret in its annotations.
@@ -115,7 +146,9 @@ fn list(items: &[Value]) -> String {
 
 fn unless_kind_is_missing(result: Result<String, Failure>) -> Result<String, Failure> {
     match result {
-        Err(failure) if failure.cause().contains("doesn't have a resource type") => Ok(String::new()),
+        Err(failure) if failure.cause().contains("doesn't have a resource type") => {
+            Ok(String::new())
+        }
         result => result,
     }
 }
@@ -124,8 +157,12 @@ fn unless_kind_is_missing(result: Result<String, Failure>) -> Result<String, Fai
 fn objects(output: &str) -> Result<Vec<Value>, Failure> {
     let mut objects = Vec::new();
     for document in serde_json::Deserializer::from_str(output).into_iter::<Value>() {
-        let document = document
-            .map_err(|error| Failure::new(Kind::Refused, format!("kubectl printed invalid JSON: {error}")))?;
+        let document = document.map_err(|error| {
+            Failure::new(
+                Kind::Refused,
+                format!("kubectl printed invalid JSON: {error}"),
+            )
+        })?;
         match document.text("/kind") {
             "List" => objects.extend_from_slice(document.list("/items")),
             _ => objects.push(document),

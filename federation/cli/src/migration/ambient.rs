@@ -28,20 +28,28 @@ pub(super) fn add_label(installation: &mut Installation) {
         installation.set("ambient/istioLabel", true);
         "if Istio's ambient mode still runs, install with --set ambient.istioLabel=false"
     };
-    installation.warnings.push(format!("{step}; see docs/tasks/from-istio.md#ambient-mode"));
+    installation
+        .warnings
+        .push(format!("{step}; see docs/tasks/from-istio.md#ambient-mode"));
 }
 
 /// The labels of a namespace, a Service, a ServiceEntry, or of a pod or its template.
 pub(super) fn labels(object: &Value, comparison: &mut Comparison, installation: &mut Installation) {
     let is_namespace = comparison.kind == "Namespace";
-    let namespace = if is_namespace { comparison.name.clone() } else { comparison.namespace.clone() };
+    let namespace = if is_namespace {
+        comparison.name.clone()
+    } else {
+        comparison.namespace.clone()
+    };
     for (name, value) in texts(object, "labels") {
         let mut unsupported =
             |detail: &str| comparison.add(Verdict::Unsupported, format!("{name}: {detail}"));
         match (name.as_str(), value.as_str()) {
             ("istio.io/dataplane-mode", "ambient") => {
                 enable(installation);
-                installation.ambient_namespaces.extend(is_namespace.then(|| namespace.clone()));
+                installation
+                    .ambient_namespaces
+                    .extend(is_namespace.then(|| namespace.clone()));
             }
             (USE_WAYPOINT, "none") => {}
             (USE_WAYPOINT, _) if object.text("/kind") == "ServiceEntry" => {
@@ -55,23 +63,36 @@ pub(super) fn labels(object: &Value, comparison: &mut Comparison, installation: 
                     "a waypoint serves only its namespace, so HTTP connections are reset; create one in this namespace",
                 );
             }
-            (name, _) if name.starts_with("istio.io/use-waypoint-canary") => unsupported("has no effect"),
+            (name, _) if name.starts_with("istio.io/use-waypoint-canary") => {
+                unsupported("has no effect")
+            }
             _ => {}
         }
     }
 }
 
 /// A Gateway of [`WAYPOINT_CLASS`].
-pub(super) fn waypoint(gateway: &Value, comparison: &mut Comparison, installation: &mut Installation) {
+pub(super) fn waypoint(
+    gateway: &Value,
+    comparison: &mut Comparison,
+    installation: &mut Installation,
+) {
     enable(installation);
     for (index, listener) in gateway.list("/spec/listeners").iter().enumerate() {
-        if matches!(listener.text("/allowedRoutes/namespaces/from"), "All" | "Selector") {
-            let detail =
-                format!("spec.listeners[{index}].allowedRoutes: a waypoint serves only its namespace");
+        if matches!(
+            listener.text("/allowedRoutes/namespaces/from"),
+            "All" | "Selector"
+        ) {
+            let detail = format!(
+                "spec.listeners[{index}].allowedRoutes: a waypoint serves only its namespace"
+            );
             comparison.add(Verdict::Differs, detail);
         }
     }
-    if matches!(gateway.text("/metadata/labels/istio.io~1waypoint-for"), "workload" | "none") {
+    if matches!(
+        gateway.text("/metadata/labels/istio.io~1waypoint-for"),
+        "workload" | "none"
+    ) {
         comparison.add(
             Verdict::Differs,
             "istio.io/waypoint-for: the waypoint also serves the Services that name it",
@@ -90,7 +111,11 @@ pub(super) fn request_authentication(
     let selects_gateway = policy
         .at("/spec/selector/matchLabels")
         .as_object()
-        .is_some_and(|labels| labels.keys().any(|name| name == "istio" || name.ends_with("/gateway-name")));
+        .is_some_and(|labels| {
+            labels
+                .keys()
+                .any(|name| name == "istio" || name.ends_with("/gateway-name"))
+        });
     let is_root = comparison.namespace == agent_policy::ISTIO_ROOT
         || installation
             .values
@@ -98,7 +123,8 @@ pub(super) fn request_authentication(
             .iter()
             .any(|root| root.text("") == comparison.namespace);
     let ambient = &installation.ambient_namespaces;
-    let reaches_ambient = ambient.contains(&comparison.namespace) || (is_root && !ambient.is_empty());
+    let reaches_ambient =
+        ambient.contains(&comparison.namespace) || (is_root && !ambient.is_empty());
     if reaches_ambient && !has_target && !selects_gateway {
         let detail = "it also applies to ambient pods, and without a waypoint denies their HTTP connections; use targetRefs";
         comparison.add(Verdict::Differs, detail);

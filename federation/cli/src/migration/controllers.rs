@@ -37,10 +37,17 @@ pub(super) struct Controllers<'a> {
 impl<'a> Controllers<'a> {
     pub(super) fn new(sources: &'a [Source], installation: &Installation) -> Self {
         let of_kind = |kind: &'static str| {
-            sources.iter().map(|source| &source.object).filter(move |object| gateway_kind(object) == kind)
+            sources
+                .iter()
+                .map(|source| &source.object)
+                .filter(move |object| gateway_kind(object) == kind)
         };
-        let classes = of_kind("GatewayClass").map(|class| (class.name(), class.text("/spec/controllerName")));
-        let mut controllers = Self { gateway_classes: classes.collect(), ..Self::default() };
+        let classes =
+            of_kind("GatewayClass").map(|class| (class.name(), class.text("/spec/controllerName")));
+        let mut controllers = Self {
+            gateway_classes: classes.collect(),
+            ..Self::default()
+        };
         for kind in ["Gateway", "ListenerSet", "XListenerSet"] {
             for object in of_kind(kind) {
                 let is_foreign = matches!(controllers.owner(object), Owner::Other);
@@ -53,36 +60,55 @@ impl<'a> Controllers<'a> {
             names.extend(config.at("/ingressClass").as_str());
             names.extend((config.text("/ingressControllerMode") == "DEFAULT").then_some(""));
         }
-        for Source { object: class, .. } in
-            sources.iter().filter(|source| is_istio_ingress_class(&source.object))
+        for Source { object: class, .. } in sources
+            .iter()
+            .filter(|source| is_istio_ingress_class(&source.object))
         {
             names.push(class.name());
             names.extend(
-                (class.annotation("ingressclass.kubernetes.io/is-default-class") == "true").then_some(""),
+                (class.annotation("ingressclass.kubernetes.io/is-default-class") == "true")
+                    .then_some(""),
             );
         }
-        Self { ingress_classes: names.into_iter().map(str::to_owned).collect(), ..controllers }
+        Self {
+            ingress_classes: names.into_iter().map(str::to_owned).collect(),
+            ..controllers
+        }
     }
 
     pub(super) fn owner(&self, object: &Value) -> Owner {
-        let istio = |verdict, detail: &str| Owner::Istio(Comparison::same(object).with(verdict, detail));
+        let istio =
+            |verdict, detail: &str| Owner::Istio(Comparison::same(object).with(verdict, detail));
         match (object.text("/kind"), gateway_kind(object)) {
-            ("Ingress", _) if self.ingress_classes.contains(ingress_class(object).unwrap_or_default()) => {
+            ("Ingress", _)
+                if self
+                    .ingress_classes
+                    .contains(ingress_class(object).unwrap_or_default()) =>
+            {
                 istio(Verdict::Unsupported, INSTEAD_OF_INGRESS)
             }
             _ if is_istio_ingress_class(object) => istio(Verdict::Unsupported, INSTEAD_OF_INGRESS),
             ("Ingress" | "IngressClass", _) => Owner::Other,
             (_, "") => Owner::Mesh,
-            (_, "GatewayClass") if object.text("/spec/controllerName").starts_with("istio.io/") => istio(
-                Verdict::NotNeeded,
-                "Isthmus creates its own classes, so delete it when you remove Istio",
-            ),
-            (_, "Gateway") if !self.is_mesh_class(object.text("/spec/gatewayClassName")) => Owner::Other,
+            (_, "GatewayClass") if object.text("/spec/controllerName").starts_with("istio.io/") => {
+                istio(
+                    Verdict::NotNeeded,
+                    "Isthmus creates its own classes, so delete it when you remove Istio",
+                )
+            }
+            (_, "Gateway") if !self.is_mesh_class(object.text("/spec/gatewayClassName")) => {
+                Owner::Other
+            }
             _ => {
                 let namespace = object.text("/metadata/namespace");
-                let parents = object.list("/spec/parentRefs").iter().chain(object.pointer("/spec/parentRef"));
+                let parents = object
+                    .list("/spec/parentRefs")
+                    .iter()
+                    .chain(object.pointer("/spec/parentRef"));
                 let mut parents = parents.peekable();
-                if parents.peek().is_some() && parents.all(|parent| self.is_foreign(parent, namespace)) {
+                if parents.peek().is_some()
+                    && parents.all(|parent| self.is_foreign(parent, namespace))
+                {
                     Owner::Other
                 } else {
                     Owner::Mesh
@@ -93,7 +119,9 @@ impl<'a> Controllers<'a> {
 
     fn is_mesh_class(&self, name: &str) -> bool {
         match self.gateway_classes.get(name) {
-            Some(controller) => controller.starts_with("istio.io/") || controller.starts_with("isthmus.dev/"),
+            Some(controller) => {
+                controller.starts_with("istio.io/") || controller.starts_with("isthmus.dev/")
+            }
             None => matches!(name.split('-').next(), Some(CLASS | "isthmus")),
         }
     }
@@ -102,7 +130,11 @@ impl<'a> Controllers<'a> {
     fn is_foreign(&self, parent: &Value, own_namespace: &str) -> bool {
         let kind = parent.at("/kind").as_str().unwrap_or("Gateway");
         let namespace = parent.at("/namespace").as_str().unwrap_or(own_namespace);
-        let find = |namespace| self.parents.get(&[kind, namespace, parent.text("/name")]).copied();
+        let find = |namespace| {
+            self.parents
+                .get(&[kind, namespace, parent.text("/name")])
+                .copied()
+        };
         find(namespace).or_else(|| find("")).unwrap_or(false)
     }
 }
@@ -110,7 +142,11 @@ impl<'a> Controllers<'a> {
 /// The kind of an object of the Gateway API; otherwise empty.
 fn gateway_kind(object: &Value) -> &str {
     let api = object.text("/apiVersion");
-    if is_mesh_api(api) && api.starts_with("gateway.") { object.text("/kind") } else { "" }
+    if is_mesh_api(api) && api.starts_with("gateway.") {
+        object.text("/kind")
+    } else {
+        ""
+    }
 }
 
 fn is_istio_ingress_class(object: &Value) -> bool {

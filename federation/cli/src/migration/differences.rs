@@ -51,14 +51,19 @@ pub(super) fn add(object: &Value, comparison: &mut Comparison, installation: &mu
 }
 
 fn telemetry(spec: &Value, comparison: &mut Comparison, installation: &mut Installation) {
-    let uses_default =
-        |rule: &Value| !rule.list("/providers").is_empty() && rule.get("randomSamplingPercentage").is_none();
+    let uses_default = |rule: &Value| {
+        !rule.list("/providers").is_empty() && rule.get("randomSamplingPercentage").is_none()
+    };
     if installation.samples_all_requests && spec.list("/tracing").iter().any(uses_default) {
         let detail = "spec.tracing: 1 % of the requests are traced, and with the profile demo all; set randomSamplingPercentage";
         comparison.add(Verdict::Differs, detail);
     }
     for signal in ["/metrics", "/accessLogging", "/tracing"] {
-        for provider in spec.list(signal).iter().flat_map(|rule| rule.list("/providers")) {
+        for provider in spec
+            .list(signal)
+            .iter()
+            .flat_map(|rule| rule.list("/providers"))
+        {
             let name = provider.text("/name");
             if has_telemetry_provider(installation, name) {
                 continue;
@@ -75,7 +80,10 @@ fn telemetry(spec: &Value, comparison: &mut Comparison, installation: &mut Insta
 
 /// Whether Istio has the provider, in a `meshConfig` or built in.
 fn is_defined(provider: &str, installation: &Installation) -> bool {
-    let mut all = installation.mesh_configs.iter().flat_map(|config| config.list("/extensionProviders"));
+    let mut all = installation
+        .mesh_configs
+        .iter()
+        .flat_map(|config| config.list("/extensionProviders"));
     provider == "stackdriver" || all.any(|defined| defined.text("/name") == provider)
 }
 
@@ -83,7 +91,9 @@ fn missing_provider(name: &str, installation: &Installation) -> String {
     if is_defined(name, installation) {
         format!("the provider {name} has no equivalent in the chart values")
     } else {
-        format!("the provider {name} is not in the chart values: also pass the meshConfig that defines it")
+        format!(
+            "the provider {name} is not in the chart values: also pass the meshConfig that defines it"
+        )
     }
 }
 
@@ -95,17 +105,29 @@ fn gateway(object: &Value, comparison: &mut Comparison, installation: &mut Insta
         ambient::WAYPOINT_CLASS => ambient::waypoint(object, comparison, installation),
         _ if class.starts_with("isthmus") => {}
         "istio-remote" | "istio-east-west" => {
-            comparison
-                .add(Verdict::Unsupported, format!("the class {class} is not supported: use ServiceExports"));
+            comparison.add(
+                Verdict::Unsupported,
+                format!("the class {class} is not supported: use ServiceExports"),
+            );
         }
-        _ => comparison
-            .add(Verdict::Unsupported, format!("the class {class} is not supported: use the class {CLASS}")),
+        _ => comparison.add(
+            Verdict::Unsupported,
+            format!("the class {class} is not supported: use the class {CLASS}"),
+        ),
     }
-    let annotations =
-        merged([object.at("/metadata/annotations"), object.at("/spec/infrastructure/annotations")]);
-    let mut annotations = texts(&json!({"metadata": {"annotations": annotations}}), "annotations");
-    let types: &[&str] =
-        if class == ambient::WAYPOINT_CLASS { &["ClusterIP"] } else { &["ClusterIP", "LoadBalancer"] };
+    let annotations = merged([
+        object.at("/metadata/annotations"),
+        object.at("/spec/infrastructure/annotations"),
+    ]);
+    let mut annotations = texts(
+        &json!({"metadata": {"annotations": annotations}}),
+        "annotations",
+    );
+    let types: &[&str] = if class == ambient::WAYPOINT_CLASS {
+        &["ClusterIP"]
+    } else {
+        &["ClusterIP", "LoadBalancer"]
+    };
     annotations.retain(|name, value| {
         name != CONTROLLER_VERSION && !(name == SERVICE_TYPE && types.contains(&value.as_str()))
     });

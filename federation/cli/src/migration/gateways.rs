@@ -12,8 +12,13 @@ const STATUS_PORT: (&str, u16, u16) = ("status-port", 15_021, 15_021);
 const WEB_PORTS: [(&str, u16, u16); 2] = [("http2", 80, 8_080), ("https", 443, 8_443)];
 const DEMO_PORTS: [(&str, u16, u16); 2] = [("tcp", 31_400, 31_400), ("tls", 15_443, 15_443)];
 /// The fields in the `spec` of a Service that Istio's charts have as values with the same name.
-const SERVICE_VALUES: [&str; 5] =
-    ["type", "ports", "loadBalancerIP", "loadBalancerSourceRanges", "externalTrafficPolicy"];
+const SERVICE_VALUES: [&str; 5] = [
+    "type",
+    "ports",
+    "loadBalancerIP",
+    "loadBalancerSourceRanges",
+    "externalTrafficPolicy",
+];
 
 const OWN_DEPLOYMENT: &str = "run the gateway in a Deployment of your own";
 
@@ -28,17 +33,32 @@ pub(super) fn of_operator(
     let is_demo = profile == "demo" || fields.0.text("/values/profile") == "demo";
     let demo = if is_demo { DEMO_PORTS.as_slice() } else { &[] };
     let ingress_ports = [[STATUS_PORT].as_slice(), &WEB_PORTS, demo].concat();
-    let has_ingress = matches!(profile, "default" | "demo" | "openshift" | "preview" | "stable");
+    let has_ingress = matches!(
+        profile,
+        "default" | "demo" | "openshift" | "preview" | "stable"
+    );
     let mut differences = Vec::new();
     for (role, is_in_profile, service_type, ports) in [
         ("ingress", has_ingress, None, ingress_ports),
-        ("egress", profile == "demo", Some("ClusterIP"), WEB_PORTS.to_vec()),
+        (
+            "egress",
+            profile == "demo",
+            Some("ClusterIP"),
+            WEB_PORTS.to_vec(),
+        ),
     ] {
-        let (list, default_name) = (format!("/components/{role}Gateways"), format!("istio-{role}gateway"));
+        let (list, default_name) = (
+            format!("/components/{role}Gateways"),
+            format!("istio-{role}gateway"),
+        );
         let listed = fields.0.list(&list);
         // The gateway of the profile has no fields.
-        let count =
-            listed.len() + usize::from(!listed.iter().any(|gateway| gateway.text("/name") == default_name));
+        let count = listed.len()
+            + usize::from(
+                !listed
+                    .iter()
+                    .any(|gateway| gateway.text("/name") == default_name),
+            );
         let value = |field: &str| format!("/values/gateways/{default_name}/{field}");
         let ports = ports
             .iter()
@@ -49,12 +69,16 @@ pub(super) fn of_operator(
                 service = merged([&service, &json!({ field: set })]);
             }
         }
-        let annotations: Value = fields.take(&value("serviceAnnotations")).unwrap_or_default();
+        let annotations: Value = fields
+            .take(&value("serviceAnnotations"))
+            .unwrap_or_default();
         fields.accept(&value("injectionTemplate"), "gateway");
         for index in 0..count {
             let mut take = |field: &str| fields.take::<Value>(&format!("{list}/{index}{field}"));
             let name = take("/name").unwrap_or_else(|| json!(default_name));
-            if !take("/enabled").map_or(is_in_profile && name == default_name, |enabled| enabled == true) {
+            if !take("/enabled").map_or(is_in_profile && name == default_name, |enabled| {
+                enabled == true
+            }) {
                 take("");
                 continue;
             }
@@ -72,7 +96,9 @@ pub(super) fn of_operator(
                 },
             });
             let spec = |field: &str| {
-                take(&format!("/k8s/service/{field}")).filter(is_set).or_else(|| service.get(field).cloned())
+                take(&format!("/k8s/service/{field}"))
+                    .filter(is_set)
+                    .or_else(|| service.get(field).cloned())
             };
             differences.extend(declare(gateway, spec, installation));
         }
@@ -92,9 +118,16 @@ pub(super) fn of_deployment(
     installation: &mut Installation,
 ) -> Vec<String> {
     let pod = deployment.at("/spec/template");
-    let mut annotations = service.at("/metadata/annotations").as_object().cloned().unwrap_or_default();
-    annotations
-        .retain(|name, _| !["kubectl.", "meta.helm.", "argocd."].iter().any(|tool| name.starts_with(tool)));
+    let mut annotations = service
+        .at("/metadata/annotations")
+        .as_object()
+        .cloned()
+        .unwrap_or_default();
+    annotations.retain(|name, _| {
+        !["kubectl.", "meta.helm.", "argocd."]
+            .iter()
+            .any(|tool| name.starts_with(tool))
+    });
     let gateway = json!({
         "name": deployment.name(),
         "namespace": deployment.at("/metadata/namespace").as_str().unwrap_or(agent_policy::ISTIO_ROOT),
@@ -111,15 +144,21 @@ pub(super) fn of_deployment(
         ("ipFamilyPolicy", json!("SingleStack")),
         ("sessionAffinity", json!("None")),
     ];
-    let lost = defaults.into_iter().filter(|(field, default)| spec(field).is_some_and(|it| it != *default));
-    let lost =
-        lost.map(|(field, _)| format!("spec.{field} of its Service has no equivalent: {OWN_DEPLOYMENT}"));
+    let lost = defaults
+        .into_iter()
+        .filter(|(field, default)| spec(field).is_some_and(|it| it != *default));
+    let lost = lost.map(|(field, _)| {
+        format!("spec.{field} of its Service has no equivalent: {OWN_DEPLOYMENT}")
+    });
     lost.chain(declare(gateway, spec, installation)).collect()
 }
 
 /// The gateways of the chart would serve the same Gateways as those of the installation, without the policies of their namespaces.
 pub(super) fn remove_defaults(installation: &mut Installation) {
-    installation.set("ingress/gateways", installation.values.list("/ingress/gateways").to_vec());
+    installation.set(
+        "ingress/gateways",
+        installation.values.list("/ingress/gateways").to_vec(),
+    );
 }
 
 /// `service` returns the fields in the `spec` of its Service. The result has the ports that the Service loses.
@@ -129,8 +168,10 @@ fn declare(
     installation: &mut Installation,
 ) -> Vec<String> {
     let listed = service("ports").unwrap_or_default();
-    let (tcp, others): (Vec<_>, Vec<_>) =
-        listed.list("").iter().partition(|port| matches!(port.text("/protocol"), "" | "TCP"));
+    let (tcp, others): (Vec<_>, Vec<_>) = listed
+        .list("")
+        .iter()
+        .partition(|port| matches!(port.text("/protocol"), "" | "TCP"));
     let ports = (!listed.is_null()).then(|| Vec::from_iter(tcp.into_iter().map(port)));
     let lost = others.into_iter().map(|port| {
         let (protocol, number, name) = (port.text("/protocol"), port.number("/port"), gateway.text("/name"));
@@ -144,10 +185,16 @@ fn declare(
         "loadBalancerClass": service("loadBalancerClass"),
         "loadBalancerSourceRanges": service("loadBalancerSourceRanges"),
     });
-    let gateway =
-        merged([&without_nulls(gateway), &without_nulls(json!({"ports": ports, "parameters": parameters}))]);
+    let gateway = merged([
+        &without_nulls(gateway),
+        &without_nulls(json!({"ports": ports, "parameters": parameters})),
+    ]);
     let mut all = installation.values.list("/ingress/gateways").to_vec();
-    all.retain(|other| ["/name", "/namespace"].iter().any(|field| other.at(field) != gateway.at(field)));
+    all.retain(|other| {
+        ["/name", "/namespace"]
+            .iter()
+            .any(|field| other.at(field) != gateway.at(field))
+    });
     installation.set("ingress/gateways", [all, vec![gateway]].concat());
     lost
 }

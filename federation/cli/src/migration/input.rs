@@ -31,17 +31,24 @@ impl Input {
         let mut empty = BTreeSet::new();
         for (name, bytes) in files {
             match yaml::documents(bytes) {
-                Err(error) => input.unreadable.push(error.into_problem(Severity::Error, name)),
+                Err(error) => input
+                    .unreadable
+                    .push(error.into_problem(Severity::Error, name)),
                 Ok(documents) if documents.is_empty() => {
                     empty.insert(name.as_str());
                 }
                 Ok(documents) => {
                     let objects = documents.iter().map(Node::to_json).flat_map(items);
-                    input.sources.extend(objects.map(|object| Source { file: Some(name.clone()), object }));
+                    input.sources.extend(objects.map(|object| Source {
+                        file: Some(name.clone()),
+                        object,
+                    }));
                 }
             }
         }
-        input.warnings.extend(warning("these files are empty", &empty));
+        input
+            .warnings
+            .extend(warning("these files are empty", &empty));
         input
     }
 }
@@ -49,26 +56,47 @@ impl Input {
 impl Source {
     /// Without its directory.
     pub(super) fn file_name(&self) -> &str {
-        self.file.as_deref().and_then(|path| path.rsplit('/').next()).unwrap_or_default()
+        self.file
+            .as_deref()
+            .and_then(|path| path.rsplit('/').next())
+            .unwrap_or_default()
     }
 }
 
 fn items(object: Value) -> Vec<Value> {
-    if object.text("/kind").ends_with("List") { object.list("/items").to_vec() } else { vec![object] }
+    if object.text("/kind").ends_with("List") {
+        object.list("/items").to_vec()
+    } else {
+        vec![object]
+    }
 }
 
 /// The document in a field. `None` if it is not YAML.
 pub(super) fn embedded(text: &str) -> Option<Value> {
-    Some(yaml::documents(text.as_bytes()).ok()?.first().map(Node::to_json).unwrap_or_default())
+    Some(
+        yaml::documents(text.as_bytes())
+            .ok()?
+            .first()
+            .map(Node::to_json)
+            .unwrap_or_default(),
+    )
 }
 
 /// Warnings for documents without a result that can still lead to resources or settings of Istio.
 pub(super) fn not_understood(unrelated: &[&Source]) -> Vec<String> {
     let (mut charts, mut others) = (BTreeSet::new(), BTreeSet::new());
     for source in unrelated {
-        let Source { file: Some(file), object } = source else { continue };
-        let is_for_helm =
-            matches!(object.text("/kind"), "" | "HelmRelease" | "Application" | "ApplicationSet");
+        let Source {
+            file: Some(file),
+            object,
+        } = source
+        else {
+            continue;
+        };
+        let is_for_helm = matches!(
+            object.text("/kind"),
+            "" | "HelmRelease" | "Application" | "ApplicationSet"
+        );
         let text = object.to_string();
         // As in a Template of OpenShift.
         let embeds_resource = text.contains(".istio.io/v1");

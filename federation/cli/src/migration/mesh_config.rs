@@ -16,33 +16,61 @@ use crate::json::{Fields as _, without_nulls};
 pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<String> {
     let providers = config.list("/extensionProviders").len();
     let mut fields = Fields(config);
-    for always in ["/enableAutoMtls", "/enablePrometheusMerge", "/enableTracing"] {
+    for always in [
+        "/enableAutoMtls",
+        "/enablePrometheusMerge",
+        "/enableTracing",
+    ] {
         fields.accept(always, true);
     }
     fields.take::<String>("/defaultConfig/discoveryAddress");
-    if let Some(root) = fields.take::<String>("/rootNamespace").filter(|root| root != ISTIO_ROOT) {
+    if let Some(root) = fields
+        .take::<String>("/rootNamespace")
+        .filter(|root| root != ISTIO_ROOT)
+    {
         installation.add("sidecars/rootNamespaces", root.into());
     }
     // Each cluster has its own trust domain, so that of Istio becomes another name for it.
-    let domains = fields
-        .take("/trustDomain")
-        .into_iter()
-        .chain(fields.take::<Vec<String>>("/trustDomainAliases").unwrap_or_default());
+    let domains = fields.take("/trustDomain").into_iter().chain(
+        fields
+            .take::<Vec<String>>("/trustDomainAliases")
+            .unwrap_or_default(),
+    );
     for domain in domains.filter(|domain| domain != "cluster.local") {
         installation.add("sidecars/trustDomainAliases", domain.into());
     }
-    installation.set("sidecars/outboundTrafficPolicy", fields.take::<String>("/outboundTrafficPolicy/mode"));
-    for level in ["DEFAULT", "BASE", "NONE", "MERGE_SLASHES", "DECODE_AND_MERGE_SLASHES"] {
-        if fields.accept("/pathNormalization/normalization", level) && !["DEFAULT", "BASE"].contains(&level) {
+    installation.set(
+        "sidecars/outboundTrafficPolicy",
+        fields.take::<String>("/outboundTrafficPolicy/mode"),
+    );
+    for level in [
+        "DEFAULT",
+        "BASE",
+        "NONE",
+        "MERGE_SLASHES",
+        "DECODE_AND_MERGE_SLASHES",
+    ] {
+        if fields.accept("/pathNormalization/normalization", level)
+            && !["DEFAULT", "BASE"].contains(&level)
+        {
             installation.set("sidecars/pathNormalization", level);
         }
     }
     for index in 0..providers {
         let at = format!("/extensionProviders/{index}");
         let name: String = fields.take(&format!("{at}/name")).unwrap_or_default();
-        let mut provider = Provider { fields: &mut fields, at };
-        installation.set(&format!("sidecars/authorizers/{name}"), provider.authorizer().map(without_nulls));
-        installation.set(&format!("telemetry/providers/{name}"), provider.telemetry().map(without_nulls));
+        let mut provider = Provider {
+            fields: &mut fields,
+            at,
+        };
+        installation.set(
+            &format!("sidecars/authorizers/{name}"),
+            provider.authorizer().map(without_nulls),
+        );
+        installation.set(
+            &format!("telemetry/providers/{name}"),
+            provider.telemetry().map(without_nulls),
+        );
     }
     access_log(&mut fields, installation);
     for signal in ["metrics", "accessLogging", "tracing"] {
@@ -53,26 +81,48 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
             installation.set(&format!("telemetry{path}"), fields.take::<Value>(&path));
         }
     }
-    let ProxyConfig { concurrency, topology, mut unsupported } =
-        fields.take::<Value>("/defaultConfig").unwrap_or_default().into();
+    let ProxyConfig {
+        concurrency,
+        topology,
+        mut unsupported,
+    } = fields
+        .take::<Value>("/defaultConfig")
+        .unwrap_or_default()
+        .into();
     installation.set("ingress/topology/trustedProxies", topology.trusted_proxies);
     installation.set("ingress/topology/proxyProtocol", topology.proxy_protocol);
-    unsupported.extend(concurrency.filter(|threads| threads.get() != 2).map(|_| "concurrency".to_owned()));
+    unsupported.extend(
+        concurrency
+            .filter(|threads| threads.get() != 2)
+            .map(|_| "concurrency".to_owned()),
+    );
     fields
         .rest()
         .into_iter()
-        .chain(unsupported.iter().map(|field| format!("defaultConfig.{field}")))
+        .chain(
+            unsupported
+                .iter()
+                .map(|field| format!("defaultConfig.{field}")),
+        )
         .collect()
 }
 
 pub(super) fn has_telemetry_provider(installation: &Installation, name: &str) -> bool {
     ["prometheus", "envoy"].contains(&name)
-        || installation.values.at("/telemetry/providers").get(name).is_some()
+        || installation
+            .values
+            .at("/telemetry/providers")
+            .get(name)
+            .is_some()
 }
 
 fn access_log(fields: &mut Fields, installation: &mut Installation) {
-    let is_json = fields.take::<String>("/accessLogEncoding").is_some_and(|encoding| encoding == "JSON");
-    let format = fields.take::<String>("/accessLogFormat").filter(|format| !format.is_empty());
+    let is_json = fields
+        .take::<String>("/accessLogEncoding")
+        .is_some_and(|encoding| encoding == "JSON");
+    let format = fields
+        .take::<String>("/accessLogFormat")
+        .filter(|format| !format.is_empty());
     if fields.accept("/accessLogFile", "") || !fields.accept("/accessLogFile", "/dev/stdout") {
         return;
     }
@@ -84,7 +134,10 @@ fn access_log(fields: &mut Fields, installation: &mut Installation) {
                 Ok(fields) if is_json => ("fields", fields),
                 _ => ("text", text.into()),
             };
-            installation.set("telemetry/providers/access-log", json!({"protocol": "stdout", key: format}));
+            installation.set(
+                "telemetry/providers/access-log",
+                json!({"protocol": "stdout", key: format}),
+            );
             "access-log"
         }
     };
@@ -106,7 +159,11 @@ impl Provider<'_> {
     /// Continues with the fields of this kind, if the provider is one.
     fn is(&mut self, kind: &str) -> bool {
         let inner = format!("{}/{kind}", self.at);
-        self.fields.0.pointer(&inner).map(|_| self.at = inner).is_some()
+        self.fields
+            .0
+            .pointer(&inner)
+            .map(|_| self.at = inner)
+            .is_some()
     }
 
     fn take(&mut self, field: &str) -> Option<Value> {
@@ -121,10 +178,20 @@ impl Provider<'_> {
 
     /// `namespace/name:port`. The host of a ServiceEntry has no equivalent.
     fn service(&mut self) -> Option<String> {
-        let host = self.fields.0.at(&self.at).text("/service").rsplit('/').next()?.to_owned();
+        let host = self
+            .fields
+            .0
+            .at(&self.at)
+            .text("/service")
+            .rsplit('/')
+            .next()?
+            .to_owned();
         let (name, namespace) = host.split_once(".svc")?.0.split_once('.')?;
         let port = self.take("service").and_then(|_| self.take("port"))?;
-        Some(format!("{namespace}/{name}:{}", port.to_string().trim_matches('"')))
+        Some(format!(
+            "{namespace}/{name}:{}",
+            port.to_string().trim_matches('"')
+        ))
     }
 
     fn authorizer(&mut self) -> Option<Value> {
@@ -141,7 +208,9 @@ impl Provider<'_> {
         });
         // The deprecated list counts only without the other one.
         let deprecated = self.take("includeHeadersInCheck");
-        let included = self.take("includeRequestHeadersInCheck").filter(|names| *names != json!([]));
+        let included = self
+            .take("includeRequestHeadersInCheck")
+            .filter(|names| *names != json!([]));
         Some(json!({
             "service": self.service()?,
             "protocol": protocol,
@@ -171,13 +240,23 @@ impl Provider<'_> {
         ];
         let (_, mut protocol) = kinds.into_iter().find(|(kind, _)| self.is(kind))?;
         if self.is("http") {
-            self.fields.accept(&format!("{}/path", self.at), "/v1/traces");
+            self.fields
+                .accept(&format!("{}/path", self.at), "/v1/traces");
             (protocol, self.at) = ("otlp-http", self.at.trim_end_matches("/http").to_owned());
         }
-        self.fields.accept(&format!("{}/path", self.at), "/dev/stdout");
-        let service = if protocol == "stdout" { None } else { Some(self.service()?) };
+        self.fields
+            .accept(&format!("{}/path", self.at), "/dev/stdout");
+        let service = if protocol == "stdout" {
+            None
+        } else {
+            Some(self.service()?)
+        };
         let fields = self.take("logFormat/labels");
-        let text = if fields.is_none() { self.take("logFormat/text") } else { None };
+        let text = if fields.is_none() {
+            self.take("logFormat/text")
+        } else {
+            None
+        };
         Some(json!({"protocol": protocol, "service": service, "text": text, "fields": fields}))
     }
 }
@@ -199,19 +278,26 @@ mod tests {
             "service": "odd.sso.svc.cluster.local", "port": 80,
             "statusOnError": "599", "includeAdditionalHeadersInCheck": {"a": "%UNKNOWN%"},
         });
-        let providers =
-            json!([{"name": "login", "envoyExtAuthzHttp": login}, {"name": "odd", "envoyExtAuthzHttp": odd}]);
-        let config =
-            json!({"pathNormalization": {"normalization": "MERGE_SLASHES"}, "extensionProviders": providers});
+        let providers = json!([{"name": "login", "envoyExtAuthzHttp": login}, {"name": "odd", "envoyExtAuthzHttp": odd}]);
+        let config = json!({"pathNormalization": {"normalization": "MERGE_SLASHES"}, "extensionProviders": providers});
         let mut installation = Installation::default();
         let rest = convert(config, &mut installation);
-        assert!(rest.len() == 2 && rest.iter().all(|field| field.contains("[1]")), "{rest:?}");
+        assert!(
+            rest.len() == 2 && rest.iter().all(|field| field.contains("[1]")),
+            "{rest:?}"
+        );
         let expected = json!({
             "service": "sso/login:80", "protocol": "http", "timeoutMillis": 2000, "statusOnFailure": 503,
             "requestHeaders": ["cookie"], "addedHeaders": added, "maxBodyBytes": 4096, "allowPartialBody": true,
             "forwardedHeaders": ["x-login-*"], "responseHeaders": ["set-cookie"],
         });
-        assert_eq!(*installation.values.at("/sidecars/authorizers/login"), expected);
-        assert_eq!(*installation.values.at("/sidecars/pathNormalization"), "MERGE_SLASHES");
+        assert_eq!(
+            *installation.values.at("/sidecars/authorizers/login"),
+            expected
+        );
+        assert_eq!(
+            *installation.values.at("/sidecars/pathNormalization"),
+            "MERGE_SLASHES"
+        );
     }
 }

@@ -34,12 +34,17 @@ const AMBIENT: &str = "/components/ztunnel/enabled /values/cni/ambient/enabled /
     /values/pilot/env/PILOT_ENABLE_AMBIENT /meshConfig/defaultConfig/proxyMetadata/ISTIO_META_ENABLE_HBONE \
     /values/meshConfig/defaultConfig/proxyMetadata/ISTIO_META_ENABLE_HBONE";
 /// Each of them makes a DaemonSet redirect the connections of pods.
-const CNI: &str =
-    "/components/cni/enabled /values/cni/enabled /values/pilot/cni/enabled /values/istio_cni/enabled";
+const CNI: &str = "/components/cni/enabled /values/cni/enabled /values/pilot/cni/enabled /values/istio_cni/enabled";
 /// What to use for fields with these parts.
 const INSTEAD: [(&str, &str); 8] = [
-    ("_DNS_", "sidecars do not answer DNS queries, so add the hosts of ServiceEntries to CoreDNS"),
-    ("hpaSpec", "create a HorizontalPodAutoscaler for the Deployment"),
+    (
+        "_DNS_",
+        "sidecars do not answer DNS queries, so add the hosts of ServiceEntries to CoreDNS",
+    ),
+    (
+        "hpaSpec",
+        "create a HorizontalPodAutoscaler for the Deployment",
+    ),
     ("Gateways[", "run the gateway in a Deployment of your own"),
     ("tcpKeepalive", "set it in a DestinationRule"),
     ("discoverySelectors", "the agent reads all namespaces"),
@@ -56,44 +61,72 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
         .or_else(|| fields.take("/values/global/istioNamespace"))
         .unwrap_or_else(|| ISTIO_ROOT.to_owned());
     remove_needless(&mut fields);
-    let is_demo = ["/profile", "/values/profile"].iter().any(|pointer| fields.0.text(pointer) == "demo");
+    let is_demo = ["/profile", "/values/profile"]
+        .iter()
+        .any(|pointer| fields.0.text(pointer) == "demo");
     installation.samples_all_requests |= is_demo;
     let mut differences = profiles(&mut fields, &namespace, installation);
     if take_switches(&mut fields, AMBIENT) {
         ambient::enable(installation);
     }
-    installation.set("ambient/cni/binDir", fields.take::<String>("/values/cni/cniBinDir"));
-    installation.set("ambient/cni/confDir", fields.take::<String>("/values/cni/cniConfDir"));
+    installation.set(
+        "ambient/cni/binDir",
+        fields.take::<String>("/values/cni/cniBinDir"),
+    );
+    installation.set(
+        "ambient/cni/confDir",
+        fields.take::<String>("/values/cni/cniConfDir"),
+    );
     installation.set("network", fields.take::<String>("/values/global/network"));
-    installation.set("clusterDomain", fields.take::<String>("/values/global/proxy/clusterDomain"));
-    installation.set("sidecars/resources", fields.take::<Value>("/values/global/proxy/resources"));
-    installation.set("sidecars/capture", take_switches(&mut fields, CNI).then_some("node"));
+    installation.set(
+        "clusterDomain",
+        fields.take::<String>("/values/global/proxy/clusterDomain"),
+    );
+    installation.set(
+        "sidecars/resources",
+        fields.take::<Value>("/values/global/proxy/resources"),
+    );
+    installation.set(
+        "sidecars/capture",
+        take_switches(&mut fields, CNI).then_some("node"),
+    );
     installation.set(
         "telemetry/defaultProviders/metrics",
         (fields.take("/values/telemetry/enabled") == Some(false)).then_some([""; 0]),
     );
-    if fields.take::<Value>("/values/global/multiCluster").is_some() {
+    if fields
+        .take::<Value>("/values/global/multiCluster")
+        .is_some()
+    {
         installation.set("sidecars/clusterLocalFailover", true);
         let steps = "create a ServiceExport for each shared Service, \
             and add the trust domains of the other clusters to sidecars.trustDomainAliases";
         differences.push(format!("values.global.multiCluster: {steps}"));
     }
-    let [of_chart, own] =
-        ["/values/meshConfig", "/meshConfig"].map(|pointer| fields.take(pointer).unwrap_or_default());
+    let [of_chart, own] = ["/values/meshConfig", "/meshConfig"]
+        .map(|pointer| fields.take(pointer).unwrap_or_default());
     let written = merged([&of_chart, &own]);
     if written.text("/outboundTrafficPolicy/mode") == "REGISTRY_ONLY" {
         let detail = "addresses in the same range (/24, or /112 for IPv6) as a pod with a sidecar remain reachable, \
             and the pods of headless Services outside of these ranges need a ServiceEntry";
         differences.push(format!("meshConfig.outboundTrafficPolicy.mode: {detail}"));
     }
-    let defaults = json!({"rootNamespace": namespace, "extensionProviders": is_demo.then(demo_providers)});
+    let defaults =
+        json!({"rootNamespace": namespace, "extensionProviders": is_demo.then(demo_providers)});
     let config = merged([&without_nulls(defaults), &written]);
     if written != json!({}) && !installation.mesh_configs.contains(&written) {
         installation.mesh_configs.push(written);
     }
-    let rest =
-        mesh_config::convert(config, installation).into_iter().map(|field| format!("meshConfig.{field}"));
-    differences.extend(fields.rest().into_iter().chain(rest).map(|field| describe(&field)));
+    let rest = mesh_config::convert(config, installation)
+        .into_iter()
+        .map(|field| format!("meshConfig.{field}"));
+    differences.extend(
+        fields
+            .rest()
+            .into_iter()
+            .chain(rest)
+            .map(|field| describe(&field)),
+    );
     differences.dedup();
     differences
 }
@@ -111,16 +144,25 @@ fn demo_providers() -> Value {
 
 fn remove_needless(fields: &mut Fields) {
     let of_components = COMPONENTS.split_whitespace().flat_map(|component| {
-        OF_COMPONENTS.split_whitespace().map(move |field| format!("{component}/{field}"))
+        OF_COMPONENTS
+            .split_whitespace()
+            .map(move |field| format!("{component}/{field}"))
     });
-    for pointer in OF_ISTIO.split_whitespace().map(str::to_owned).chain(of_components) {
+    for pointer in OF_ISTIO
+        .split_whitespace()
+        .map(str::to_owned)
+        .chain(of_components)
+    {
         fields.take::<Value>(&pointer);
     }
     for (pointer, default) in DEFAULTS {
         fields.accept(pointer, default);
     }
     fields.accept("/values/sidecarInjectorWebhook/rewriteAppHTTPProbe", true);
-    fields.accept("/values/sidecarInjectorWebhook/enableNamespacesByDefault", false);
+    fields.accept(
+        "/values/sidecarInjectorWebhook/enableNamespacesByDefault",
+        false,
+    );
 }
 
 /// Only the profile of an IstioOperator has gateways. That in the values of a chart changes defaults.
@@ -147,13 +189,18 @@ fn profiles(fields: &mut Fields, namespace: &str, installation: &mut Installatio
 
 /// Removes all of these fields. Returns whether one is true, also as the text of an environment variable.
 fn take_switches(fields: &mut Fields, pointers: &str) -> bool {
-    let values: Vec<Value> = pointers.split_whitespace().filter_map(|pointer| fields.take(pointer)).collect();
+    let values: Vec<Value> = pointers
+        .split_whitespace()
+        .filter_map(|pointer| fields.take(pointer))
+        .collect();
     values.contains(&json!(true)) || values.contains(&json!("true"))
 }
 
 fn describe(field: &str) -> String {
     let shown = field.split('.').take(4).collect::<Vec<_>>().join(".");
-    let instead =
-        INSTEAD.iter().find(|(part, _)| field.contains(part)).map(|(_, instead)| format!(": {instead}"));
+    let instead = INSTEAD
+        .iter()
+        .find(|(part, _)| field.contains(part))
+        .map(|(_, instead)| format!(": {instead}"));
     format!("{shown} has no equivalent{}", instead.unwrap_or_default())
 }

@@ -32,22 +32,36 @@ pub(super) struct Release {
 
 impl Release {
     fn new(chart: Chart, values: Value) -> Self {
-        Self { chart, name: String::new(), values, unread: Vec::new() }
+        Self {
+            chart,
+            name: String::new(),
+            values,
+            unread: Vec::new(),
+        }
     }
 }
 
 /// Empty if the object does not configure Istio.
 pub(super) fn find(source: &Source) -> Vec<Release> {
     let object = &source.object;
-    let (group, spec) =
-        (object.text("/apiVersion").split('/').next().unwrap_or_default(), object.at("/spec"));
+    let (group, spec) = (
+        object
+            .text("/apiVersion")
+            .split('/')
+            .next()
+            .unwrap_or_default(),
+        object.at("/spec"),
+    );
     let sail = |chart| {
         let values = merged([&json!({"profile": spec.at("/profile")}), spec.at("/values")]);
         vec![Release::new(chart, values)]
     };
     match (group, object.text("/kind")) {
         (_, "IstioOperator") => {
-            vec![Release::new(Chart::Operator, merged([&json!({"profile": "default"}), spec]))]
+            vec![Release::new(
+                Chart::Operator,
+                merged([&json!({"profile": "default"}), spec]),
+            )]
         }
         (_, "ConfigMap") => config_map(object),
         ("helm.toolkit.fluxcd.io", "HelmRelease") => flux(object),
@@ -56,9 +70,11 @@ pub(super) fn find(source: &Source) -> Vec<Release> {
         ("sailoperator.io", "Istio" | "IstioRevision") => sail(Chart::ControlPlane),
         ("sailoperator.io", "IstioCNI") => sail(Chart::Cni),
         ("sailoperator.io", "ZTunnel") => sail(Chart::Ztunnel),
-        (_, "" | "Kustomization") if object.get("helmCharts").is_some() => {
-            object.list("/helmCharts").iter().flat_map(kustomize).collect()
-        }
+        (_, "" | "Kustomization") if object.get("helmCharts").is_some() => object
+            .list("/helmCharts")
+            .iter()
+            .flat_map(kustomize)
+            .collect(),
         // Istio's chart for gateways has a value `kind`.
         ("", "" | "Deployment" | "DaemonSet") => {
             of_values(object, source.file.as_deref().unwrap_or_default())
@@ -77,29 +93,48 @@ pub(super) fn is_unambiguous(source: &Source) -> bool {
 }
 
 fn of_values(values: &Value, origin: &str) -> Vec<Release> {
-    values::recognize(values, origin).into_iter().map(|(chart, values)| Release::new(chart, values)).collect()
+    values::recognize(values, origin)
+        .into_iter()
+        .map(|(chart, values)| Release::new(chart, values))
+        .collect()
 }
 
 fn config_map(object: &Value) -> Vec<Release> {
     let is_of_istio = object.name().starts_with("istio");
-    let data = |key: &str| object.at("/data").get(key).and_then(Value::as_str).map(embedded);
+    let data = |key: &str| {
+        object
+            .at("/data")
+            .get(key)
+            .and_then(Value::as_str)
+            .map(embedded)
+    };
     match data("mesh") {
         Some(Some(config)) if is_of_istio || values::is_mesh_config(&config) => {
-            return vec![Release::new(Chart::Operator, json!({ "meshConfig": config }))];
+            return vec![Release::new(
+                Chart::Operator,
+                json!({ "meshConfig": config }),
+            )];
         }
         Some(None) if is_of_istio => {
-            return vec![Release { unread: vec!["data.mesh"], ..Release::new(Chart::Operator, json!({})) }];
+            return vec![Release {
+                unread: vec!["data.mesh"],
+                ..Release::new(Chart::Operator, json!({}))
+            }];
         }
         _ => {}
     }
     if object.name().starts_with("istio-sidecar-injector")
         && let Some(Some(all)) = data("values")
     {
-        let parts = INJECTION.map(|pointer| nested(pointer.split('/').skip(1), all.at(pointer).clone()));
+        let parts =
+            INJECTION.map(|pointer| nested(pointer.split('/').skip(1), all.at(pointer).clone()));
         return vec![Release::new(Chart::ControlPlane, merged(&parts))];
     }
     // The default key for `valuesFrom` of Flux.
-    data("values.yaml").flatten().map(|values| of_values(&values, object.name())).unwrap_or_default()
+    data("values.yaml")
+        .flatten()
+        .map(|values| of_values(&values, object.name()))
+        .unwrap_or_default()
 }
 
 fn flux(object: &Value) -> Vec<Release> {
@@ -109,27 +144,48 @@ fn flux(object: &Value) -> Vec<Release> {
         ("", namespace) => format!("{namespace}-{}", object.name()),
         (name, _) => name.to_owned(),
     };
-    let chart = spec.at("/chart/spec/chart").as_str().unwrap_or_else(|| spec.text("/chartRef/name"));
+    let chart = spec
+        .at("/chart/spec/chart")
+        .as_str()
+        .unwrap_or_else(|| spec.text("/chartRef/name"));
     let origin = format!("{name} {}", spec.text("/chart/spec/sourceRef/name"));
     let unread = present(spec, &["valuesFrom"]);
     of_chart(chart, &origin, &name, spec.at("/values"), &unread)
 }
 
 fn argo(application: &Value) -> Vec<Release> {
-    let sources = application.list("/spec/sources").iter().chain(application.pointer("/spec/source"));
+    let sources = application
+        .list("/spec/sources")
+        .iter()
+        .chain(application.pointer("/spec/source"));
     let releases = sources.flat_map(|source| {
         let helm = source.at("/helm");
         let mut unread = present(helm, &["valueFiles", "fileParameters"]);
         // Argo CD ignores the text if there is an object.
-        let inline = helm.get("valuesObject").cloned().or_else(|| embedded(helm.text("/values")));
+        let inline = helm
+            .get("valuesObject")
+            .cloned()
+            .or_else(|| embedded(helm.text("/values")));
         unread.extend(inline.is_none().then_some("values"));
-        let (plain, others): (Vec<_>, Vec<_>) =
-            helm.list("/parameters").iter().partition(|it| !it.text("/name").contains(['[', '\\']));
+        let (plain, others): (Vec<_>, Vec<_>) = helm
+            .list("/parameters")
+            .iter()
+            .partition(|it| !it.text("/name").contains(['[', '\\']));
         unread.extend(others.first().map(|_| "parameters"));
-        let layers: Vec<_> = inline.into_iter().chain(plain.into_iter().map(parameter)).collect();
-        let name = helm.at("/releaseName").as_str().unwrap_or_else(|| application.name());
+        let layers: Vec<_> = inline
+            .into_iter()
+            .chain(plain.into_iter().map(parameter))
+            .collect();
+        let name = helm
+            .at("/releaseName")
+            .as_str()
+            .unwrap_or_else(|| application.name());
         // Without settings for Helm, a path such as `istio/base` can have plain manifests.
-        let path = if helm.is_null() { "" } else { source.text("/path") };
+        let path = if helm.is_null() {
+            ""
+        } else {
+            source.text("/path")
+        };
         let chart = source.at("/chart").as_str().unwrap_or(path);
         let origin = format!("{name} {}", source.text("/repoURL"));
         of_chart(chart, &origin, name, &merged(&layers), &unread)
@@ -140,7 +196,9 @@ fn argo(application: &Value) -> Vec<Release> {
 /// As `helm --set` reads it.
 fn parameter(parameter: &Value) -> Value {
     let text = parameter.text("/value");
-    let typed = serde_json::from_str::<Value>(text).ok().filter(|it| it.is_boolean() || it.is_i64());
+    let typed = serde_json::from_str::<Value>(text)
+        .ok()
+        .filter(|it| it.is_boolean() || it.is_i64());
     let value = match typed {
         Some(value) if !parameter.is_true("/forceString") => value,
         _ => text.into(),
@@ -161,19 +219,36 @@ fn kustomize(chart: &Value) -> Vec<Release> {
 }
 
 /// `origin` has the names of the repository and of the release. A chart with another name can include those of Istio.
-fn of_chart(chart: &str, origin: &str, name: &str, values: &Value, unread: &[&'static str]) -> Vec<Release> {
+fn of_chart(
+    chart: &str,
+    origin: &str,
+    name: &str,
+    values: &Value,
+    unread: &[&'static str],
+) -> Vec<Release> {
     let found = match Chart::from_name(chart, origin) {
         Some(chart) => vec![(chart, values.clone())],
         None => values::recognize(values, chart),
     };
-    let release = |(chart, values)| Release { chart, name: name.to_owned(), values, unread: unread.to_vec() };
+    let release = |(chart, values)| Release {
+        chart,
+        name: name.to_owned(),
+        values,
+        unread: unread.to_vec(),
+    };
     found.into_iter().map(release).collect()
 }
 
 fn present(object: &Value, fields: &[&'static str]) -> Vec<&'static str> {
-    fields.iter().copied().filter(|field| object.get(field).is_some_and(|it| !it.is_null())).collect()
+    fields
+        .iter()
+        .copied()
+        .filter(|field| object.get(field).is_some_and(|it| !it.is_null()))
+        .collect()
 }
 
 fn nested<'a>(keys: impl Iterator<Item = &'a str>, value: Value) -> Value {
-    Vec::from_iter(keys).into_iter().rfold(value, |value, key| json!({ key: value }))
+    Vec::from_iter(keys)
+        .into_iter()
+        .rfold(value, |value, key| json!({ key: value }))
 }

@@ -5,8 +5,12 @@ use serde_json::{Value, json};
 use crate::json::{Fields, merged, without_nulls};
 
 /// The fields of `meshConfig` that only it is likely to have.
-const TYPICAL_MESH_FIELDS: [&str; 4] =
-    ["accessLogFile", "defaultConfig", "extensionProviders", "outboundTrafficPolicy"];
+const TYPICAL_MESH_FIELDS: [&str; 4] = [
+    "accessLogFile",
+    "defaultConfig",
+    "extensionProviders",
+    "outboundTrafficPolicy",
+];
 /// Its other fields.
 const MESH_FIELDS: &str = "accessLogEncoding accessLogFormat ca caCertificates certificates configSources connectTimeout \
     defaultDestinationRuleExportTo defaultHttpRetryPolicy defaultProviders defaultServiceExportTo defaultVirtualServiceExportTo \
@@ -18,8 +22,14 @@ const MESH_FIELDS: &str = "accessLogEncoding accessLogFormat ca caCertificates c
 
 /// Values that identify a chart. The first match applies.
 const MARKERS: [(Chart, &str); 4] = [
-    (Chart::OldGateway, "/gateways/istio-ingressgateway /gateways/istio-egressgateway"),
-    (Chart::Cni, "/cniBinDir /cniConfDir /cni/cniBinDir /cni/cniConfDir /ambient/dnsCapture"),
+    (
+        Chart::OldGateway,
+        "/gateways/istio-ingressgateway /gateways/istio-egressgateway",
+    ),
+    (
+        Chart::Cni,
+        "/cniBinDir /cniConfDir /cni/cniBinDir /cni/cniConfDir /ambient/dnsCapture",
+    ),
     (Chart::Gateway, "/labels/istio /networkGateway"),
     (
         Chart::ControlPlane,
@@ -51,7 +61,12 @@ impl Chart {
     /// `chart` can be a path. Names that other projects use too count only if `origin` mentions Istio.
     pub(super) fn from_name(chart: &str, origin: &str) -> Option<Self> {
         let is_of_istio = chart.contains("istio") || origin.contains("istio");
-        match chart.trim_end_matches('/').rsplit('/').next()?.trim_start_matches("istio-") {
+        match chart
+            .trim_end_matches('/')
+            .rsplit('/')
+            .next()?
+            .trim_start_matches("istio-")
+        {
             "istiod" | "istiod-remote" => Some(Self::ControlPlane),
             "ztunnel" => Some(Self::Ztunnel),
             "base" | "discovery" if is_of_istio => Some(Self::ControlPlane),
@@ -92,25 +107,38 @@ pub(super) fn recognize(document: &Value, origin: &str) -> Vec<(Chart, Value)> {
 fn by_keys(values: &Value, origin: &str) -> Option<Chart> {
     // The name of a file or of its directory, as in `istio-cni/values.yaml`.
     let names = Vec::from_iter(origin.rsplit('/').take(2)).join("/");
-    let has_any =
-        |pointers: &str| pointers.split_whitespace().any(|pointer| values.pointer(pointer).is_some());
-    let is_named = |parts: &[&str]| names.contains("istio") && parts.iter().any(|part| names.contains(part));
-    let has_status_port = values.list("/service/ports").iter().any(|port| port.number("/port") == 15_021);
+    let has_any = |pointers: &str| {
+        pointers
+            .split_whitespace()
+            .any(|pointer| values.pointer(pointer).is_some())
+    };
+    let is_named =
+        |parts: &[&str]| names.contains("istio") && parts.iter().any(|part| names.contains(part));
+    let has_status_port = values
+        .list("/service/ports")
+        .iter()
+        .any(|port| port.number("/port") == 15_021);
     // Unlike most charts, that for gateways has no image.
-    let is_gateway =
-        is_named(&["gateway", "ingress", "egress"]) && has_any("/service /autoscaling") && !has_any("/image");
+    let is_gateway = is_named(&["gateway", "ingress", "egress"])
+        && has_any("/service /autoscaling")
+        && !has_any("/image");
     if names.contains("ztunnel")
         && has_any("/resources /env /hub /tag /variant /profile /network /multiCluster")
     {
         Some(Chart::Ztunnel)
-    } else if is_named(&["cni"]) && has_any("/profile /cni /ambient /excludeNamespaces /global/platform") {
+    } else if is_named(&["cni"])
+        && has_any("/profile /cni /ambient /excludeNamespaces /global/platform")
+    {
         Some(Chart::Cni)
     } else if has_any("/meshConfig /pilot") {
         Some(Chart::ControlPlane)
     } else if has_status_port || is_gateway {
         Some(Chart::Gateway)
     } else {
-        let marked = MARKERS.iter().find(|(_, pointers)| has_any(pointers)).map(|(chart, _)| *chart);
+        let marked = MARKERS
+            .iter()
+            .find(|(_, pointers)| has_any(pointers))
+            .map(|(chart, _)| *chart);
         let is_control_plane = values.text("/profile") == "ambient"
             || (is_named(&["istiod"])
                 && has_any("/global /resources /env /autoscaleMin /replicaCount /profile"));
@@ -119,12 +147,16 @@ fn by_keys(values: &Value, origin: &str) -> Option<Chart> {
 }
 
 pub(super) fn has_typical_mesh_field(document: &Value) -> bool {
-    TYPICAL_MESH_FIELDS.iter().any(|field| document.get(field).is_some())
+    TYPICAL_MESH_FIELDS
+        .iter()
+        .any(|field| document.get(field).is_some())
 }
 
 /// Otherwise, most keys must be fields of `meshConfig`. Istio also accepts them in snake case.
 pub(super) fn is_mesh_config(document: &Value) -> bool {
-    let Some(entries) = document.as_object() else { return false };
+    let Some(entries) = document.as_object() else {
+        return false;
+    };
     let is_field = |key: &&String| {
         let key = key.replace('_', "");
         MESH_FIELDS
@@ -133,5 +165,6 @@ pub(super) fn is_mesh_config(document: &Value) -> bool {
             .any(|field| field.eq_ignore_ascii_case(&key))
     };
     document.get("meshConfig").is_none()
-        && (has_typical_mesh_field(document) || 2 * entries.keys().filter(is_field).count() > entries.len())
+        && (has_typical_mesh_field(document)
+            || 2 * entries.keys().filter(is_field).count() > entries.len())
 }

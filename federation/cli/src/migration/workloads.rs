@@ -10,12 +10,22 @@ use crate::json::Fields;
 /// Labels of Services, and what to use instead.
 const LABELS: [(&str, &str); 3] = [
     ("istio.io/global", "create a ServiceExport"),
-    ("istio.io/persistent-session", "use consistentHash in a DestinationRule"),
-    ("istio.io/persistent-session-header", "use consistentHash in a DestinationRule"),
+    (
+        "istio.io/persistent-session",
+        "use consistentHash in a DestinationRule",
+    ),
+    (
+        "istio.io/persistent-session-header",
+        "use consistentHash in a DestinationRule",
+    ),
 ];
 
 /// `None` if the object does not concern Istio.
-pub(super) fn compare(object: &Value, all: &[Source], installation: &mut Installation) -> Option<Comparison> {
+pub(super) fn compare(
+    object: &Value,
+    all: &[Source],
+    installation: &mut Installation,
+) -> Option<Comparison> {
     let pod = ["/spec/jobTemplate/spec/template", "/spec/template", ""]
         .into_iter()
         .find_map(|template| object.pointer(template))?;
@@ -27,14 +37,21 @@ pub(super) fn compare(object: &Value, all: &[Source], installation: &mut Install
     let (labels, mut annotations) = (texts(pod, "labels"), texts(pod, "annotations"));
     // Istio's CNI plugin writes it.
     annotations.remove("ambient.istio.io/redirection");
-    let mut differences: Vec<_> =
-        istio::unsupported(&annotations).iter().map(|name| format!("{name} has no effect")).collect();
+    let mut differences: Vec<_> = istio::unsupported(&annotations)
+        .iter()
+        .map(|name| format!("{name} has no effect"))
+        .collect();
     let containers = ["/spec/containers", "/spec/initContainers"].map(|list| pod.list(list));
-    let proxy = containers.into_iter().flatten().find(|container| container.text("/name") == "istio-proxy");
+    let proxy = containers
+        .into_iter()
+        .flatten()
+        .find(|container| container.text("/name") == "istio-proxy");
     match proxy {
         Some(proxy) if istio::is_gateway(&annotations) && proxy.text("/image") == "auto" => {
             gateways::remove_defaults(installation);
-            installation.own_gateways.push(pod.at("/metadata/labels").clone());
+            installation
+                .own_gateways
+                .push(pod.at("/metadata/labels").clone());
         }
         // The agent creates it again for its Gateway.
         Some(_) if labels.contains_key(agent_inject::gateway::GATEWAY_LABEL) => return None,
@@ -45,7 +62,11 @@ pub(super) fn compare(object: &Value, all: &[Source], installation: &mut Install
                         .iter()
                         .all(|it| other.at(it) == object.at(it))
             };
-            let service = all.iter().map(|source| &source.object).find(is_service).unwrap_or(&Value::Null);
+            let service = all
+                .iter()
+                .map(|source| &source.object)
+                .find(is_service)
+                .unwrap_or(&Value::Null);
             differences.push(
                 "ingress.gateways replaces it once you delete it with its Service and ServiceAccount"
                     .to_owned(),
@@ -65,7 +86,9 @@ pub(super) fn compare(object: &Value, all: &[Source], installation: &mut Install
     }
     let is_of_istio = |name: &String| name.contains("istio.io/") || name == "istio-injection";
     let has_labels = match comparison.kind.as_str() {
-        "Service" => labels.keys().any(|name| is_of_istio(name) && name.contains("use-waypoint")),
+        "Service" => labels
+            .keys()
+            .any(|name| is_of_istio(name) && name.contains("use-waypoint")),
         kind => (kind == "Namespace" || has_containers) && labels.keys().any(is_of_istio),
     };
     if has_labels {
@@ -77,7 +100,10 @@ pub(super) fn compare(object: &Value, all: &[Source], installation: &mut Install
 
 /// What replaces a component of Istio.
 fn component(object: &Value, pod: &Value, installation: &mut Installation) -> Option<&'static str> {
-    match (pod.text("/metadata/labels/app"), pod.text("/metadata/labels/k8s-app")) {
+    match (
+        pod.text("/metadata/labels/app"),
+        pod.text("/metadata/labels/k8s-app"),
+    ) {
         ("istiod", _) => Some("the agent replaces it"),
         ("ztunnel", _) => {
             ambient::enable(installation);

@@ -34,17 +34,28 @@ pub(crate) struct Verdict {
 
 impl DryRun<'_> {
     pub(crate) async fn run(&self, manifests: &str) -> Result<Verdict, Failure> {
-        let Self { cluster, skipped, progress, .. } = self;
+        let Self {
+            cluster,
+            skipped,
+            progress,
+            ..
+        } = self;
         let objects = objects::parse(manifests)?;
         if objects.is_empty() {
             return Ok(Verdict::default());
         }
-        let found =
-            kubectl(cluster, &["get", "--ignore-not-found", "-o=json"], &objects::with_namespaces(&objects))
-                .await?;
+        let found = kubectl(
+            cluster,
+            &["get", "--ignore-not-found", "-o=json"],
+            &objects::with_namespaces(&objects),
+        )
+        .await?;
         let found: Value = serde_json::from_str(&found).unwrap_or_default();
-        let existing =
-            if found.text("/kind") == "List" { found.list("/items") } else { std::slice::from_ref(&found) };
+        let existing = if found.text("/kind") == "List" {
+            found.list("/items")
+        } else {
+            std::slice::from_ref(&found)
+        };
         let plan = Plan::new(&objects, existing, &cluster.namespace);
         if plan.namespace != cluster.namespace {
             progress.step(format_args!(
@@ -53,7 +64,9 @@ impl DryRun<'_> {
             ));
         }
         for namespace in &plan.untested_namespaces {
-            progress.step(format_args!("{namespace} does not exist yet, so its objects get no dry run"));
+            progress.step(format_args!(
+                "{namespace} does not exist yet, so its objects get no dry run"
+            ));
         }
         let test = async |check: Check, objects: &[Value]| {
             if skipped.contains(&check) || objects.is_empty() {
@@ -68,7 +81,12 @@ impl DryRun<'_> {
             self.write_as_agent(&plan.namespace)
         );
         let rejections = [
-            (Check::Objects, of_chart, "objects of the chart", "allow them, or change the chart values"),
+            (
+                Check::Objects,
+                of_chart,
+                "objects of the chart",
+                "allow them, or change the chart values",
+            ),
             (
                 Check::Pods,
                 of_pods,
@@ -83,8 +101,10 @@ impl DryRun<'_> {
                 "allow them for the ServiceAccount isthmus-agent; only imports.addresses=vip needs load balancers",
             ),
         ];
-        let mut verdict =
-            Verdict { used_stand_in: plan.namespace != cluster.namespace, ..Verdict::default() };
+        let mut verdict = Verdict {
+            used_stand_in: plan.namespace != cluster.namespace,
+            ..Verdict::default()
+        };
         for (check, rejection, what, next) in rejections {
             let Some(reasons) = rejection else { continue };
             let stand_in = if verdict.used_stand_in {
@@ -115,7 +135,13 @@ impl DryRun<'_> {
     /// The agent has no permissions before the installation, and some platforms forbid impersonation. So this uses the closest
     /// identity that passes authorization, and names it.
     async fn write_as_agent(&self, namespace: &str) -> Option<String> {
-        let Self { cluster, facts, values, skipped, progress } = self;
+        let Self {
+            cluster,
+            facts,
+            values,
+            skipped,
+            progress,
+        } = self;
         if skipped.contains(&Check::AgentWrites) || !values.is_true("/agent/write") {
             return None;
         }
@@ -125,51 +151,82 @@ impl DryRun<'_> {
                 text.contains("cannot create resource") || text.contains("cannot impersonate")
             })
         };
-        let mut flags = vec![format!("--as=system:serviceaccount:{}:{AGENT}", cluster.namespace)];
+        let mut flags = vec![format!(
+            "--as=system:serviceaccount:{}:{AGENT}",
+            cluster.namespace
+        )];
         let (mut result, mut identity) = (rejection(cluster, &flags, &import).await, "the agent");
         if is_unauthorized(&result) {
-            let user = cluster.run(&["auth", "whoami", "-o=json"]).await.unwrap_or_default();
+            let user = cluster
+                .run(&["auth", "whoami", "-o=json"])
+                .await
+                .unwrap_or_default();
             let user: Value = serde_json::from_str(&user).unwrap_or_default();
             let of_agent = [
                 "system:serviceaccounts".to_owned(),
                 format!("system:serviceaccounts:{}", cluster.namespace),
             ];
-            let groups = user.list("/status/userInfo/groups").iter().map(|group| group.text("").to_owned());
-            flags.extend(groups.chain(of_agent).map(|group| format!("--as-group={group}")));
-            (result, identity) =
-                (rejection(cluster, &flags, &import).await, "the agent, with the permissions of your groups");
+            let groups = user
+                .list("/status/userInfo/groups")
+                .iter()
+                .map(|group| group.text("").to_owned());
+            flags.extend(
+                groups
+                    .chain(of_agent)
+                    .map(|group| format!("--as-group={group}")),
+            );
+            (result, identity) = (
+                rejection(cluster, &flags, &import).await,
+                "the agent, with the permissions of your groups",
+            );
         }
         if is_unauthorized(&result) {
-            (result, identity) =
-                (rejection(cluster, &[], &import).await, "your user, because impersonation is not possible");
+            (result, identity) = (
+                rejection(cluster, &[], &import).await,
+                "your user, because impersonation is not possible",
+            );
         }
-        progress.step(format_args!("dry run of an import in the namespace {namespace} as {identity}"));
+        progress.step(format_args!(
+            "dry run of an import in the namespace {namespace} as {identity}"
+        ));
         result
     }
 }
 
 /// Whether a namespace without labels enforces at least the baseline pod security standard. No object shows the cluster's default.
 pub(crate) async fn enforces_baseline(cluster: &Cluster) -> bool {
-    let container =
-        json!({"name": "a", "image": "isthmus", "securityContext": {"capabilities": {"add": ["NET_ADMIN"]}}});
+    let container = json!({"name": "a", "image": "isthmus", "securityContext": {"capabilities": {"add": ["NET_ADMIN"]}}});
     let metadata = json!({"name": "isthmus-dry-run", "namespace": STAND_IN});
-    let pod =
-        json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}});
-    rejection(cluster, &[], &[pod]).await.is_some_and(|reasons| reasons.contains("violates PodSecurity"))
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}});
+    rejection(cluster, &[], &[pod])
+        .await
+        .is_some_and(|reasons| reasons.contains("violates PodSecurity"))
 }
 
 /// Why the API server would not create the objects.
 async fn rejection(cluster: &Cluster, flags: &[String], objects: &[Value]) -> Option<String> {
     let mut arguments = vec!["create", "--dry-run=server", "--validate=false", "-o=name"];
     arguments.extend(flags.iter().map(String::as_str));
-    kubectl(cluster, &arguments, objects).await.err().map(|failure| objects::reasons(failure.cause()))
+    kubectl(cluster, &arguments, objects)
+        .await
+        .err()
+        .map(|failure| objects::reasons(failure.cause()))
 }
 
 /// Runs a command on objects of any namespace.
-async fn kubectl(cluster: &Cluster, arguments: &[&str], objects: &[Value]) -> Result<String, Failure> {
+async fn kubectl(
+    cluster: &Cluster,
+    arguments: &[&str],
+    objects: &[Value],
+) -> Result<String, Failure> {
     let mut kubectl = cluster.configure(Command::new("kubectl"));
-    kubectl.args(["--context", &cluster.context, "--namespace="]).args(arguments).arg("--filename=-");
+    kubectl
+        .args(["--context", &cluster.context, "--namespace="])
+        .args(arguments)
+        .arg("--filename=-");
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string();
     let action = arguments.first().unwrap_or(&"");
-    execute(kubectl, &list, action).await.map_err(|failure| failure.with_kind(Kind::Refused))
+    execute(kubectl, &list, action)
+        .await
+        .map_err(|failure| failure.with_kind(Kind::Refused))
 }

@@ -30,16 +30,29 @@ pub(crate) async fn install(
     connection: &ConnectionArgs,
     values: &Value,
 ) -> Result<(), Failure> {
-    let TargetCluster { helm, cluster, name, progress, .. } = target;
+    let TargetCluster {
+        helm,
+        cluster,
+        name,
+        progress,
+        ..
+    } = target;
     let all = with_defaults(values);
-    let has_joined =
-        identity(target).await?.is_some_and(|secret| !secret.text("/data/membership.json").is_empty());
+    let has_joined = identity(target)
+        .await?
+        .is_some_and(|secret| !secret.text("/data/membership.json").is_empty());
     let read_catalog = async || Client::connect(connection).await?.catalog(None).await;
     let view = progress.retry(read_catalog).await?.view;
-    inbound::unusable_relays(name, values, &view).iter().for_each(warn);
+    inbound::unusable_relays(name, values, &view)
+        .iter()
+        .for_each(warn);
     let registered = view.clusters.get(name).map(|cluster| &cluster.trust_domain);
     let default = format!("{name}.{}", all.text("/clusterset"));
-    let domain = domain_to_assign(&all, &target.given, registered.map_or(&default, TrustDomain::as_str))?;
+    let domain = domain_to_assign(
+        &all,
+        &target.given,
+        registered.map_or(&default, TrustDomain::as_str),
+    )?;
     let create_token = async || {
         let client = Client::connect(connection).await?;
         // An agent that is a member redeems no token.
@@ -49,13 +62,19 @@ pub(crate) async fn install(
         if has_joined && registered.is_some() {
             return Ok(None);
         }
-        let created = client.admin.create_token_with_domain(name, domain.as_ref(), TOKEN_SECONDS);
+        let created = client
+            .admin
+            .create_token_with_domain(name, domain.as_ref(), TOKEN_SECONDS);
         Ok(Some(client.call(created).await?.token))
     };
     if let Some(token) = progress.retry(create_token).await? {
-        cluster.apply_secret(all.text("/agent/join/secret"), json!({"token": token})).await?;
+        cluster
+            .apply_secret(all.text("/agent/join/secret"), json!({"token": token}))
+            .await?;
     }
-    progress.step(format_args!("installing the agents and east-west gateways in {name}"));
+    progress.step(format_args!(
+        "installing the agents and east-west gateways in {name}"
+    ));
     create_node_namespace(cluster, &all).await?;
     helm.apply(cluster, &target.agent, values).await?;
     rollout::wait(cluster, AGENT, Until::Ready, progress).await?;
@@ -64,31 +83,51 @@ pub(crate) async fn install(
         inbound::establish(target, connection, values).await?;
     }
     rollout::wait_for_node_proxies(cluster, &all, progress).await?;
-    target.home.update(|saved| saved.clusters.entry(name.clone()).or_default().is_installed = true).await
+    target
+        .home
+        .update(|saved| saved.clusters.entry(name.clone()).or_default().is_installed = true)
+        .await
 }
 
 /// Creates the namespace of the DaemonSets, if the chart `values` have one, with the pull secrets. An existing namespace keeps its pod security level.
-pub(crate) async fn create_node_namespace(cluster: &Cluster, values: &Value) -> Result<(), Failure> {
+pub(crate) async fn create_node_namespace(
+    cluster: &Cluster,
+    values: &Value,
+) -> Result<(), Failure> {
     let name = values.text("/nodeNamespace");
     let has_daemon_set =
         has_ambient(values) || (has_webhook(values) && values.text("/sidecars/capture") == "node");
-    if !has_daemon_set || name == "kube-system" || !cluster.get(&["namespace", name]).await?.is_empty() {
+    if !has_daemon_set
+        || name == "kube-system"
+        || !cluster.get(&["namespace", name]).await?.is_empty()
+    {
         return Ok(());
     }
     let metadata = json!({"name": name, "labels": {"pod-security.kubernetes.io/enforce": "privileged", NODE_NAMESPACE_LABEL: cluster.namespace}});
     let mut objects = vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})];
-    for secret in values.list("/image/pullSecrets").iter().map(|secret| secret.text("")) {
-        let metadata =
-            json!({"metadata": {"name": secret, "labels": {"app.kubernetes.io/part-of": "isthmus"}}});
+    for secret in values
+        .list("/image/pullSecrets")
+        .iter()
+        .map(|secret| secret.text(""))
+    {
+        let metadata = json!({"metadata": {"name": secret, "labels": {"app.kubernetes.io/part-of": "isthmus"}}});
         let found = cluster.get(&["secret", secret]).await?;
-        objects.extend(found.iter().map(|secret| merged([&without(secret, &["metadata"]), &metadata])));
+        objects.extend(
+            found
+                .iter()
+                .map(|secret| merged([&without(secret, &["metadata"]), &metadata])),
+        );
     }
     cluster.in_namespace(name).create(&objects).await.map(drop)
 }
 
 /// The trust domain in `values`, if the servers accept only `allowed` so far. The operator must have `given` it: the other
 /// values can come from the cluster's Helm release, which the cluster's own administrators control.
-fn domain_to_assign(values: &Value, given: &Value, allowed: &str) -> Result<Option<TrustDomain>, Failure> {
+fn domain_to_assign(
+    values: &Value,
+    given: &Value,
+    allowed: &str,
+) -> Result<Option<TrustDomain>, Failure> {
     let domain = values.text("/trustDomain");
     if domain.is_empty() || domain == allowed {
         return Ok(None);
@@ -101,15 +140,25 @@ fn domain_to_assign(values: &Value, given: &Value, allowed: &str) -> Result<Opti
             format!("choose one: --set trustDomain={domain} or --set trustDomain={allowed}"),
         ));
     }
-    let invalid =
-        |error| problem(format!("invalid trust domain: {error}"), "choose one with --set trustDomain=NAME");
+    let invalid = |error| {
+        problem(
+            format!("invalid trust domain: {error}"),
+            "choose one with --set trustDomain=NAME",
+        )
+    };
     domain.parse().map(Some).map_err(invalid)
 }
 
 /// A value in the ConfigMap of the agent, without quotes. The chart writes one key on each line.
 pub(crate) fn setting<'a>(config_map: &'a Value, key: &str) -> Option<&'a str> {
     let mut lines = config_map.text("/data/agent.toml").lines();
-    lines.find_map(|line| Some(line.strip_prefix(key)?.strip_prefix(" = ")?.trim_matches('"')))
+    lines.find_map(|line| {
+        Some(
+            line.strip_prefix(key)?
+                .strip_prefix(" = ")?
+                .trim_matches('"'),
+        )
+    })
 }
 
 #[cfg(test)]
@@ -120,11 +169,16 @@ mod tests {
     fn only_a_trust_domain_that_the_operator_gives_is_assigned() {
         let decide = |in_values: &str, given: &str| {
             let [values, given] = [in_values, given].map(|domain| json!({"trustDomain": domain}));
-            domain_to_assign(&values, &given, "west.lab").ok().map(|domain| domain.map(String::from))
+            domain_to_assign(&values, &given, "west.lab")
+                .ok()
+                .map(|domain| domain.map(String::from))
         };
         assert_eq!(decide("", ""), Some(None));
         assert_eq!(decide("west.lab", ""), Some(None));
-        assert_eq!(decide("corp.example", "corp.example"), Some(Some("corp.example".to_owned())));
+        assert_eq!(
+            decide("corp.example", "corp.example"),
+            Some(Some("corp.example".to_owned()))
+        );
         assert_eq!(decide("corp.example", ""), None);
     }
 }

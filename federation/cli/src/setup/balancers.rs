@@ -43,14 +43,24 @@ impl<'a> Service<'a> {
         release: &Release,
         given: &Value,
     ) -> Self {
-        let pointer = if name == SERVER { "/server/service" } else { "/gateway/service" };
+        let pointer = if name == SERVER {
+            "/server/service"
+        } else {
+            "/gateway/service"
+        };
         let values = merged([&release.values, given]);
         let own = if name == SERVER || exposes_gateways(&values) {
             values.at(pointer).clone()
         } else {
             json!({"type": "ClusterIP"})
         };
-        Self { name, facts, platform, own, is_installed: release.version.is_some() }
+        Self {
+            name,
+            facts,
+            platform,
+            own,
+            is_installed: release.version.is_some(),
+        }
     }
 
     /// Other annotations would replace an existing load balancer and its address.
@@ -68,7 +78,11 @@ impl<'a> Service<'a> {
     }
 
     fn annotations(&self) -> impl Iterator<Item = (&String, &Value)> {
-        self.own.at("/annotations").as_object().into_iter().flatten()
+        self.own
+            .at("/annotations")
+            .as_object()
+            .into_iter()
+            .flatten()
     }
 
     /// Whether its values say who reaches its load balancer. Most annotations are about something else.
@@ -90,7 +104,8 @@ impl<'a> Service<'a> {
     /// Whether it has one of the annotations for an internal load balancer. The controller of the cluster may read another one.
     fn asks_for_internal(&self) -> bool {
         let known = self.platform.load_balancer().unwrap_or_default();
-        self.annotations().any(|(key, value)| known.at("/internal/annotations").get(key) == Some(value))
+        self.annotations()
+            .any(|(key, value)| known.at("/internal/annotations").get(key) == Some(value))
     }
 
     /// The first load balancer of a cluster shows only in the operator's settings.
@@ -125,7 +140,9 @@ impl<'a> Service<'a> {
             return json!({});
         }
         let own = self.asks_for_internal().then_some(Exposure::Internal);
-        let exposure = own.or(chosen).or_else(|| (!self.is_configured()).then_some(answer));
+        let exposure = own
+            .or(chosen)
+            .or_else(|| (!self.is_configured()).then_some(answer));
         let balancer = json!({"type": "LoadBalancer"});
         if let Some(known) = self.platform.load_balancer() {
             let by_exposure = match exposure {
@@ -140,7 +157,11 @@ impl<'a> Service<'a> {
             Some(Exposure::Public) => true,
             None => self.has_balancers(),
         };
-        if is_balanced { balancer } else { json!({"type": "NodePort"}) }
+        if is_balanced {
+            balancer
+        } else {
+            json!({"type": "NodePort"})
+        }
     }
 }
 
@@ -150,7 +171,10 @@ pub(crate) fn choose(
     chosen: Option<Exposure>,
     context: &str,
 ) -> Result<Exposure, Failure> {
-    match (chosen, services.iter().find(|service| service.cannot_be_internal())) {
+    match (
+        chosen,
+        services.iter().find(|service| service.cannot_be_internal()),
+    ) {
         (Some(Exposure::Internal), Some(Service { name, .. })) => Err(problem(
             format!(
                 "{name} has the type LoadBalancer, and no setting is known that makes it internal in {context}"
@@ -179,8 +203,12 @@ pub(crate) fn of_upgrade(
         .filter(|(key, service)| all.is_true(&format!("/{key}/enabled")) && !service.is_settled())
         .unzip();
     let answer = choose(&services, chosen, context)?;
-    let values = services.iter().map(|service| json!({"service": service.values(chosen, answer)}));
-    Ok(Value::Object(keys.into_iter().map(str::to_owned).zip(values).collect()))
+    let values = services
+        .iter()
+        .map(|service| json!({"service": service.values(chosen, answer)}));
+    Ok(Value::Object(
+        keys.into_iter().map(str::to_owned).zip(values).collect(),
+    ))
 }
 
 /// Asks on a terminal. A script gets the choice that exposes nothing.
@@ -199,7 +227,8 @@ fn ask(context: &str) -> Result<Exposure, Failure> {
     let mut answer = String::new();
     stdin().read_line(&mut answer).map_err(Failure::from_io)?;
     Exposure::from_str(answer.trim(), true).map_err(|error| {
-        Failure::new(Kind::Usage, error).hint("use --load-balancer internal or --load-balancer public")
+        Failure::new(Kind::Usage, error)
+            .hint("use --load-balancer internal or --load-balancer public")
     })
 }
 

@@ -52,8 +52,14 @@ impl Check {
     /// Names this check in one of its failures.
     pub(crate) fn failed(self, failure: Failure) -> Failure {
         let skip = format!("--skip-check {self} skips this check");
-        let next = failure.next_step().map_or_else(|| skip.clone(), |next| format!("{next}; {skip}"));
-        Failure::new(failure.kind(), format!("{} (check {self})", failure.cause())).hint(next)
+        let next = failure
+            .next_step()
+            .map_or_else(|| skip.clone(), |next| format!("{next}; {skip}"));
+        Failure::new(
+            failure.kind(),
+            format!("{} (check {self})", failure.cause()),
+        )
+        .hint(next)
     }
 }
 
@@ -85,6 +91,7 @@ pub(crate) fn warn(problem: &Failure) {
 
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.to_possible_value().map_or(Ok(()), |value| f.write_str(value.get_name()))
+        self.to_possible_value()
+            .map_or(Ok(()), |value| f.write_str(value.get_name()))
     }
 }

@@ -46,14 +46,33 @@ impl ClusterCa {
         let key = format!("{namespace}/{configured}");
         if let Some(root) = &target.arguments.root_ca {
             let issued = issue(root, &domain)?;
-            let present = if configured == SECRET { read(target, &key, &domain).await.ok() } else { None };
+            let present = if configured == SECRET {
+                read(target, &key, &domain).await.ok()
+            } else {
+                None
+            };
             let stays = present.is_some_and(|(ca, format)| {
-                format == "istio" && ca.chain().root() == issued.chain().root() && !is_due(&ca, &issued)
+                format == "istio"
+                    && ca.chain().root() == issued.chain().root()
+                    && !is_due(&ca, &issued)
             });
-            return Ok(if stays { Self::Unchanged } else { Self::Store(issued.into()) });
+            return Ok(if stays {
+                Self::Unchanged
+            } else {
+                Self::Store(issued.into())
+            });
         }
-        if values.at("/agent/ca/issuerRef").as_object().is_some_and(|issuer| !issuer.is_empty()) {
-            if target.cluster.get(&["crd", "certificates.cert-manager.io"]).await?.is_empty() {
+        if values
+            .at("/agent/ca/issuerRef")
+            .as_object()
+            .is_some_and(|issuer| !issuer.is_empty())
+        {
+            if target
+                .cluster
+                .get(&["crd", "certificates.cert-manager.io"])
+                .await?
+                .is_empty()
+            {
                 return Err(problem(
                     format!("{} has no cert-manager", target.name),
                     "install it, or omit agent.ca.issuerRef",
@@ -71,7 +90,9 @@ impl ClusterCa {
             }
             return Ok(Self::Unchanged);
         }
-        root.map_or(Ok(Self::Unchanged), |root| Ok(Self::Store(issue(root, &domain)?.into())))
+        root.map_or(Ok(Self::Unchanged), |root| {
+            Ok(Self::Store(issue(root, &domain)?.into()))
+        })
     }
 
     /// The chart values for a Secret of the CLI.
@@ -80,12 +101,19 @@ impl ClusterCa {
     }
 
     pub(crate) fn values(&self) -> Value {
-        if matches!(self, Self::Store(_)) { Self::secret_values() } else { Value::Null }
+        if matches!(self, Self::Store(_)) {
+            Self::secret_values()
+        } else {
+            Value::Null
+        }
     }
 
     pub(crate) async fn store(&self, target: &TargetCluster<'_>) -> Result<(), Failure> {
         let Self::Store(ca) = self else { return Ok(()) };
-        target.progress.step(format_args!("storing the CA of {} in the Secret {SECRET}", ca.domain()));
+        target.progress.step(format_args!(
+            "storing the CA of {} in the Secret {SECRET}",
+            ca.domain()
+        ));
         let files = json!({
             "ca-cert.pem": ca.cert_pem(),
             "ca-key.pem": *ca.key_pem(),
@@ -98,14 +126,23 @@ impl ClusterCa {
 
 /// Whether a new CA would live more than twice as long as the present one has left.
 fn is_due(present: &DomainCa, new: &DomainCa) -> bool {
-    let remaining = |ca: &DomainCa| ca.lifetime().not_after.saturating_sub(unix_seconds(SystemTime::now()));
+    let remaining = |ca: &DomainCa| {
+        ca.lifetime()
+            .not_after
+            .saturating_sub(unix_seconds(SystemTime::now()))
+    };
     remaining(present) < remaining(new) / 2
 }
 
-fn trust_domain(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<TrustDomain, Failure> {
+fn trust_domain(
+    target: &TargetCluster<'_>,
+    clusterset: &TrustDomain,
+) -> Result<TrustDomain, Failure> {
     let domain = match target.all_values().text("/trustDomain") {
         "" => TrustDomain::of_cluster(&target.name, clusterset).map_err(|error| error.to_string()),
-        given => given.parse::<TrustDomain>().map_err(|error| error.to_string()),
+        given => given
+            .parse::<TrustDomain>()
+            .map_err(|error| error.to_string()),
     };
     domain.map_err(|error| {
         Failure::new(Kind::Usage, format!("invalid trust domain: {error}"))
@@ -114,10 +151,16 @@ fn trust_domain(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<
 }
 
 fn issue(root: &Path, domain: &TrustDomain) -> Result<DomainCa, Failure> {
-    let options =
-        ca::IssueOptions { domain, days: DAYS, key_kind: KeyKind::EcdsaP256, secret_namespace: None };
+    let options = ca::IssueOptions {
+        domain,
+        days: DAYS,
+        key_kind: KeyKind::EcdsaP256,
+        secret_namespace: None,
+    };
     ca::sign_new_ca(root, &options).map_err(|failure| {
-        failure.hint("name the root CA and its key with --root-ca; to check it: isthmus ca inspect PATH")
+        failure.hint(
+            "name the root CA and its key with --root-ca; to check it: isthmus ca inspect PATH",
+        )
     })
 }
 
@@ -128,15 +171,40 @@ async fn read(
     domain: &TrustDomain,
 ) -> Result<(DomainCa, &'static str), Failure> {
     let (namespace, name) = key.split_once('/').unwrap_or_default();
-    let Some(secret) = target.cluster.get(&["--namespace", namespace, "secret", name]).await?.pop() else {
+    let Some(secret) = target
+        .cluster
+        .get(&["--namespace", namespace, "secret", name])
+        .await?
+        .pop()
+    else {
         let next = "create it with the files of `isthmus ca issue`, or use --root-ca";
-        return Err(problem(format!("the Secret {key} with the CA does not exist in {}", target.name), next));
+        return Err(problem(
+            format!(
+                "the Secret {key} with the CA does not exist in {}",
+                target.name
+            ),
+            next,
+        ));
     };
     let unusable = |cause: &str| {
-        let next = format!("kubectl -n {namespace} get secret {name} -o yaml | isthmus ca inspect -");
-        problem(format!("the Secret {key} is no CA for {domain}: {cause}"), next)
+        let next =
+            format!("kubectl -n {namespace} get secret {name} -o yaml | isthmus ca inspect -");
+        problem(
+            format!("the Secret {key} is no CA for {domain}: {cause}"),
+            next,
+        )
     };
-    let ca = ca::ca_in_secret(&secret.to_string(), domain).map_err(|failure| unusable(failure.cause()))?;
-    ca.chain().check_validity(SystemTime::now()).map_err(|error| unusable(&error.to_string()))?;
-    Ok((ca, if secret.text("/data/ca-key.pem").is_empty() { "tls" } else { "istio" }))
+    let ca = ca::ca_in_secret(&secret.to_string(), domain)
+        .map_err(|failure| unusable(failure.cause()))?;
+    ca.chain()
+        .check_validity(SystemTime::now())
+        .map_err(|error| unusable(&error.to_string()))?;
+    Ok((
+        ca,
+        if secret.text("/data/ca-key.pem").is_empty() {
+            "tls"
+        } else {
+            "istio"
+        },
+    ))
 }

@@ -13,8 +13,14 @@ const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";
 /// The installed CRDs that are copies of ours, of any release.
 pub(crate) async fn own(cluster: &Cluster) -> Result<Vec<Value>, Failure> {
     let names = crd_names();
-    let mut found =
-        cluster.get(&["crd"].into_iter().chain(names.iter().map(String::as_str)).collect::<Vec<_>>()).await?;
+    let mut found = cluster
+        .get(
+            &["crd"]
+                .into_iter()
+                .chain(names.iter().map(String::as_str))
+                .collect::<Vec<_>>(),
+        )
+        .await?;
     found.retain(is_own);
     Ok(found)
 }
@@ -23,16 +29,19 @@ pub(crate) async fn own(cluster: &Cluster) -> Result<Vec<Value>, Failure> {
 /// ours begin with an article and the kind, those of the Kubernetes SIGs with the kind, and Istio's have none.
 fn is_own(crd: &Value) -> bool {
     let description = crd.text("/spec/versions/0/schema/openAPIV3Schema/description");
-    ["A", "An"]
-        .iter()
-        .any(|article| description.starts_with(&format!("{article} {} ", crd.text("/spec/names/kind"))))
+    ["A", "An"].iter().any(|article| {
+        description.starts_with(&format!("{article} {} ", crd.text("/spec/names/kind")))
+    })
 }
 
 /// Gives our CRDs without an owner to a release, so that the chart upgrades them.
 pub(crate) async fn adopt(cluster: &Cluster, release: &Release) -> Result<(), Failure> {
     let own = own(cluster).await?;
-    let names: Vec<&str> =
-        own.iter().filter(|crd| crd.annotation(RELEASE_NAME).is_empty()).map(Fields::name).collect();
+    let names: Vec<&str> = own
+        .iter()
+        .filter(|crd| crd.annotation(RELEASE_NAME).is_empty())
+        .map(Fields::name)
+        .collect();
     if names.is_empty() {
         return Ok(());
     }
@@ -41,7 +50,19 @@ pub(crate) async fn adopt(cluster: &Cluster, release: &Release) -> Result<(), Fa
         "annotations": {RELEASE_NAME: release.name, RELEASE_NAMESPACE: cluster.namespace, "helm.sh/resource-policy": "keep"},
     }});
     cluster
-        .run(&[&["patch", "crd", "--type=merge", "--patch", &metadata.to_string()], &names[..]].concat())
+        .run(
+            &[
+                &[
+                    "patch",
+                    "crd",
+                    "--type=merge",
+                    "--patch",
+                    &metadata.to_string(),
+                ],
+                &names[..],
+            ]
+            .concat(),
+        )
         .await
         .map(drop)
 }
@@ -54,7 +75,8 @@ mod tests {
 
     #[test]
     fn only_crds_of_the_chart_are_recognized() {
-        let directory = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/crds")).unwrap();
+        let directory =
+            std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/crds")).unwrap();
         for file in directory.map(|entry| entry.unwrap().path()) {
             assert!(
                 is_own(&serde_saphyr::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap()),
@@ -62,11 +84,15 @@ mod tests {
             );
         }
         for description in [
-            json!("ServiceExport declares that the Service should be consumable from other clusters."),
+            json!(
+                "ServiceExport declares that the Service should be consumable from other clusters."
+            ),
             Value::Null,
         ] {
             let versions = json!([{"schema": {"openAPIV3Schema": {"description": description}}}]);
-            assert!(!is_own(&json!({"spec": {"names": {"kind": "ServiceExport"}, "versions": versions}})));
+            assert!(!is_own(
+                &json!({"spec": {"names": {"kind": "ServiceExport"}, "versions": versions}})
+            ));
         }
     }
 }

@@ -40,27 +40,45 @@ pub(crate) struct Release {
 
 /// The numbers of a version such as `v1.34.3-eks`.
 pub(crate) fn parse_version(text: &str) -> (u64, u64) {
-    let mut numbers = text.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse().ok());
-    (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default())
+    let mut numbers = text
+        .split(|c: char| !c.is_ascii_digit())
+        .filter_map(|number| number.parse().ok());
+    (
+        numbers.next().unwrap_or_default(),
+        numbers.next().unwrap_or_default(),
+    )
 }
 
 /// The values with the defaults of the chart.
 pub(crate) fn with_defaults(values: &Value) -> Value {
-    let text = CHART.get_file("values.yaml").and_then(|file| file.contents_utf8()).unwrap_or_default();
+    let text = CHART
+        .get_file("values.yaml")
+        .and_then(|file| file.contents_utf8())
+        .unwrap_or_default();
     merged([&serde_saphyr::from_str(text).unwrap_or_default(), values])
 }
 
 /// Whether these values run node proxies, as `isthmus.hasAmbient` of the chart decides.
 pub(crate) fn has_ambient(values: &Value) -> bool {
-    ["/ambient/enabled", "/ambient/waypoints", "/ambient/machines"].iter().any(|path| values.is_true(path))
+    [
+        "/ambient/enabled",
+        "/ambient/waypoints",
+        "/ambient/machines",
+    ]
+    .iter()
+    .any(|path| values.is_true(path))
 }
 
 /// Whether these values run the webhook that adds sidecars, as `isthmus.hasSidecars` of the chart decides.
 pub(crate) fn has_webhook(values: &Value) -> bool {
     has_ambient(values)
-        || ["/sidecars/enabled", "/sidecars/readSecrets", "/ingress/enabled"]
-            .iter()
-            .any(|path| values.is_true(path))
+        || [
+            "/sidecars/enabled",
+            "/sidecars/readSecrets",
+            "/ingress/enabled",
+        ]
+        .iter()
+        .any(|path| values.is_true(path))
 }
 
 /// Whether other clusters can connect to a cluster with these values, as `isthmus.hasInbound` of the chart decides.
@@ -77,12 +95,19 @@ pub(crate) fn exposes_gateways(values: &Value) -> bool {
 pub(crate) fn crd_names() -> Vec<String> {
     let files = CHART.get_dir("files/crds").into_iter().flat_map(Dir::files);
     let stems = files.filter_map(|file| file.path().file_stem()?.to_str()?.split_once('_'));
-    stems.map(|(group, plural)| format!("{plural}.{group}")).collect()
+    stems
+        .map(|(group, plural)| format!("{plural}.{group}"))
+        .collect()
 }
 
 impl Helm {
     pub(crate) async fn new() -> Result<Self, Failure> {
-        let version = run(Command::new("helm"), &["version", "--template", "{{.Version}}"], "").await?;
+        let version = run(
+            Command::new("helm"),
+            &["version", "--template", "{{.Version}}"],
+            "",
+        )
+        .await?;
         if parse_version(&version) < OLDEST {
             return Err(problem(
                 format!("helm {version} is too old"),
@@ -91,7 +116,10 @@ impl Helm {
         }
         let directory = tempfile::tempdir().map_err(Failure::from_io)?;
         CHART.extract(directory.path()).map_err(Failure::from_io)?;
-        Ok(Self { directory, major_version: parse_version(&version).0 })
+        Ok(Self {
+            directory,
+            major_version: parse_version(&version).0,
+        })
     }
 
     /// The values of `--values` and `--set`. Helm parses them, with a chart that only prints them.
@@ -99,22 +127,39 @@ impl Helm {
         let chart = tempfile::tempdir().map_err(Failure::from_io)?;
         let write = || {
             fs::create_dir(chart.path().join("templates"))?;
-            fs::write(chart.path().join("Chart.yaml"), "{apiVersion: v2, name: values, version: 1.0.0}")?;
-            fs::write(chart.path().join("templates/values.yaml"), "values: {{ toJson .Values }}")
+            fs::write(
+                chart.path().join("Chart.yaml"),
+                "{apiVersion: v2, name: values, version: 1.0.0}",
+            )?;
+            fs::write(
+                chart.path().join("templates/values.yaml"),
+                "values: {{ toJson .Values }}",
+            )
         };
         write().map_err(Failure::from_io)?;
         let mut helm = Command::new("helm");
         helm.arg("template").arg(chart.path());
         for (index, file) in arguments.files.iter().enumerate() {
             let converted = chart.path().join(format!("istio-{index}.json"));
-            let values =
-                migration::values_of_file(file).map(|values| fs::write(&converted, values.to_string()));
-            helm.arg("--values")
-                .arg(values.transpose().map_err(Failure::from_io)?.map_or(file, |()| &converted));
+            let values = migration::values_of_file(file)
+                .map(|values| fs::write(&converted, values.to_string()));
+            helm.arg("--values").arg(
+                values
+                    .transpose()
+                    .map_err(Failure::from_io)?
+                    .map_or(file, |()| &converted),
+            );
         }
         helm.args(arguments.set.iter().flat_map(|values| ["--set", values]));
-        let output = execute(helm, "", "template").await.map_err(|failure| failure.with_kind(Kind::Usage))?;
-        parse(output.lines().find_map(|line| line.strip_prefix("values: ")).unwrap_or_default())
+        let output = execute(helm, "", "template")
+            .await
+            .map_err(|failure| failure.with_kind(Kind::Usage))?;
+        parse(
+            output
+                .lines()
+                .find_map(|line| line.strip_prefix("values: "))
+                .unwrap_or_default(),
+        )
     }
 
     /// The release that has installed a workload, such as `deployment/isthmus-agent`, or else the one named `default`.
@@ -125,16 +170,28 @@ impl Helm {
         default: &str,
     ) -> Result<Release, Failure> {
         let found = cluster.get(&[workload]).await?;
-        let name = found.first().map_or(default, |object| object.annotation("meta.helm.sh/release-name"));
+        let name = found.first().map_or(default, |object| {
+            object.annotation("meta.helm.sh/release-name")
+        });
         if name.is_empty() {
-            let cause = format!("{workload} in {} does not belong to a Helm release", cluster.context);
-            return Err(problem(cause, "change it with the tool that has applied it, such as Argo CD"));
+            let cause = format!(
+                "{workload} in {} does not belong to a Helm release",
+                cluster.context
+            );
+            return Err(problem(
+                cause,
+                "change it with the tool that has applied it, such as Argo CD",
+            ));
         }
-        let get =
-            async |part| parse(&run(in_cluster(cluster), &["get", part, name, "-o", "json"], "").await?);
+        let get = async |part| {
+            parse(&run(in_cluster(cluster), &["get", part, name, "-o", "json"], "").await?)
+        };
         let metadata = match get("metadata").await {
             Err(failure) if failure.cause().contains("release: not found") => {
-                return Ok(Release { name: name.to_owned(), ..Release::default() });
+                return Ok(Release {
+                    name: name.to_owned(),
+                    ..Release::default()
+                });
             }
             result => result?,
         };
@@ -142,19 +199,37 @@ impl Helm {
             name: name.to_owned(),
             version: Some(metadata.text("/version").to_owned()),
             values: get("values").await?,
-            pending: metadata.text("/status").starts_with("pending").then(|| metadata.number("/revision")),
+            pending: metadata
+                .text("/status")
+                .starts_with("pending")
+                .then(|| metadata.number("/revision")),
         })
     }
 
     /// Validates the values, and returns the objects of one template. Needs no cluster.
-    pub(crate) async fn render(&self, values: &Value, template: &str) -> Result<Vec<Value>, Failure> {
+    pub(crate) async fn render(
+        &self,
+        values: &Value,
+        template: &str,
+    ) -> Result<Vec<Value>, Failure> {
         let chart = self.directory.path().to_string_lossy();
-        let arguments =
-            ["template", "isthmus", &chart, "--kube-version=1.30.0", "--values=-", "--show-only", template];
+        let arguments = [
+            "template",
+            "isthmus",
+            &chart,
+            "--kube-version=1.30.0",
+            "--values=-",
+            "--show-only",
+            template,
+        ];
         let invalid = |failure: Failure| {
-            failure.with_kind(Kind::Usage).hint("correct the values; see docs/reference/chart-values.md")
+            failure
+                .with_kind(Kind::Usage)
+                .hint("correct the values; see docs/reference/chart-values.md")
         };
-        let manifests = run(Command::new("helm"), &arguments, &values.to_string()).await.map_err(invalid)?;
+        let manifests = run(Command::new("helm"), &arguments, &values.to_string())
+            .await
+            .map_err(invalid)?;
         serde_saphyr::from_multiple(&manifests)
             .map_err(|error| Failure::new(Kind::Refused, error.to_string()))
     }
@@ -172,11 +247,22 @@ impl Helm {
                 "discarding the interrupted revision {revision} of the release {}",
                 release.name
             ));
-            cluster.delete(&["secret", &format!("sh.helm.release.v1.{}.v{revision}", release.name)]).await?;
+            cluster
+                .delete(&[
+                    "secret",
+                    &format!("sh.helm.release.v1.{}.v{revision}", release.name),
+                ])
+                .await?;
         }
         // Helm 3 also overwrites the fields that others have changed.
-        let force: &[&str] = if self.major_version > 3 { &["--force-conflicts"] } else { &[] };
-        self.upgrade(cluster, release, values, force).await.map(drop)
+        let force: &[&str] = if self.major_version > 3 {
+            &["--force-conflicts"]
+        } else {
+            &[]
+        };
+        self.upgrade(cluster, release, values, force)
+            .await
+            .map(drop)
     }
 
     /// The manifests that [`Self::apply`] would apply, without Secrets. Empty after an interrupted operation, which only `apply` may discard.
@@ -193,9 +279,18 @@ impl Helm {
             ));
             return Ok(String::new());
         }
-        let output = self.upgrade(cluster, release, values, &["--dry-run=server", "-o", "json"]).await?;
+        let output = self
+            .upgrade(
+                cluster,
+                release,
+                values,
+                &["--dry-run=server", "-o", "json"],
+            )
+            .await?;
         // Helm 3 first prints that the release does not exist.
-        Ok(without_secrets(parse(output.lines().last().unwrap_or_default())?.text("/manifest")))
+        Ok(without_secrets(
+            parse(output.lines().last().unwrap_or_default())?.text("/manifest"),
+        ))
     }
 
     async fn upgrade(
@@ -206,23 +301,48 @@ impl Helm {
         more: &[&str],
     ) -> Result<String, Failure> {
         let chart = self.directory.path().to_string_lossy();
-        let arguments =
-            [&["upgrade", "--install", &release.name, &chart, "--reset-values", "--values=-"], more].concat();
+        let arguments = [
+            &[
+                "upgrade",
+                "--install",
+                &release.name,
+                &chart,
+                "--reset-values",
+                "--values=-",
+            ],
+            more,
+        ]
+        .concat();
         let result = run(in_cluster(cluster), &arguments, &values.to_string()).await;
         result.map_err(|failure| {
-            failure.with_kind(Kind::Refused).hint("remove the cause, and run this command again")
+            failure
+                .with_kind(Kind::Refused)
+                .hint("remove the cause, and run this command again")
         })
     }
 
-    pub(crate) async fn uninstall(&self, cluster: &Cluster, release: &Release) -> Result<(), Failure> {
-        run(in_cluster(cluster), &["uninstall", &release.name, "--ignore-not-found"], "").await.map(drop)
+    pub(crate) async fn uninstall(
+        &self,
+        cluster: &Cluster,
+        release: &Release,
+    ) -> Result<(), Failure> {
+        run(
+            in_cluster(cluster),
+            &["uninstall", &release.name, "--ignore-not-found"],
+            "",
+        )
+        .await
+        .map(drop)
     }
 }
 
 /// Helm 3.14 has no `--hide-secret`.
 fn without_secrets(manifests: &str) -> String {
     let is_secret = |document: &&str| document.lines().any(|line| line == "kind: Secret");
-    manifests.split_inclusive("\n---\n").filter(|document| !is_secret(document)).collect()
+    manifests
+        .split_inclusive("\n---\n")
+        .filter(|document| !is_secret(document))
+        .collect()
 }
 
 fn in_cluster(cluster: &Cluster) -> Command {
@@ -248,17 +368,35 @@ mod tests {
 
     #[test]
     fn contained_chart_has_this_version_its_defaults_and_the_crds() {
-        let chart: Value =
-            serde_saphyr::from_str(CHART.get_file("Chart.yaml").unwrap().contents_utf8().unwrap()).unwrap();
-        assert_eq!([chart.text("/version"), chart.text("/appVersion")], [VERSION; 2]);
-        assert_eq!(with_defaults(&Value::Null).number("/server/service/apiNodePort"), 30_400);
+        let chart: Value = serde_saphyr::from_str(
+            CHART
+                .get_file("Chart.yaml")
+                .unwrap()
+                .contents_utf8()
+                .unwrap(),
+        )
+        .unwrap();
+        assert_eq!(
+            [chart.text("/version"), chart.text("/appVersion")],
+            [VERSION; 2]
+        );
+        assert_eq!(
+            with_defaults(&Value::Null).number("/server/service/apiNodePort"),
+            30_400
+        );
         assert!(crd_names().contains(&"serviceexports.multicluster.x-k8s.io".to_owned()));
     }
 
     #[test]
     fn printed_manifests_have_no_secrets() {
-        let [first, last] = ["---\nkind: Service\n---\n", "kind: Role\nrules:\n  kind: Secret\n"];
+        let [first, last] = [
+            "---\nkind: Service\n---\n",
+            "kind: Role\nrules:\n  kind: Secret\n",
+        ];
         let secret = "# Source: a.yaml\nkind: Secret\ndata: {url: PLANTED}\n---\n";
-        assert_eq!(without_secrets(&[first, secret, last].concat()), [first, last].concat());
+        assert_eq!(
+            without_secrets(&[first, secret, last].concat()),
+            [first, last].concat()
+        );
     }
 }

@@ -33,7 +33,14 @@ pub(super) async fn establish(
     connection: &ConnectionArgs,
     values: &Value,
 ) -> Result<(), Failure> {
-    let TargetCluster { helm, cluster, name, progress, arguments, .. } = target;
+    let TargetCluster {
+        helm,
+        cluster,
+        name,
+        progress,
+        arguments,
+        ..
+    } = target;
     let mut is_inbound = has_inbound(values);
     if may_detect(values)
         && !target.with_server
@@ -53,11 +60,14 @@ pub(super) async fn establish(
         let (release, _) = releases(helm, cluster).await?;
         let services = cluster.get(&["service", GATEWAY]).await?;
         let detected = without_inbound(target.agent.version.is_some(), &services);
-        helm.apply(cluster, &release, &merged([values, &detected])).await?;
+        helm.apply(cluster, &release, &merged([values, &detected]))
+            .await?;
         rollout::wait(cluster, AGENT, Until::Replaced, progress).await?;
         is_inbound = false;
     }
-    progress.retry(async || announce(target, &catalog(connection).await?, is_inbound)).await
+    progress
+        .retry(async || announce(target, &catalog(connection).await?, is_inbound))
+        .await
 }
 
 async fn catalog(connection: &ConnectionArgs) -> Result<CatalogView, Failure> {
@@ -65,8 +75,17 @@ async fn catalog(connection: &ConnectionArgs) -> Result<CatalogView, Failure> {
 }
 
 /// What shows that the cluster has no inbound address. `None` leaves an unclear case to the requests at the end of the command.
-async fn detect(target: &TargetCluster<'_>, connection: &ConnectionArgs) -> Result<Option<String>, Failure> {
-    let TargetCluster { cluster, name, facts, progress, .. } = target;
+async fn detect(
+    target: &TargetCluster<'_>,
+    connection: &ConnectionArgs,
+) -> Result<Option<String>, Failure> {
+    let TargetCluster {
+        cluster,
+        name,
+        facts,
+        progress,
+        ..
+    } = target;
     let (started, mut since, mut last) = (Instant::now(), Instant::now(), Observation::Unclear);
     let mut reported = String::new();
     while started.elapsed() < progress.timeout {
@@ -78,11 +97,19 @@ async fn detect(target: &TargetCluster<'_>, connection: &ConnectionArgs) -> Resu
         match &observation {
             Observation::Reachable => break,
             Observation::Unclear if since.elapsed() >= CONFIRMATION => break,
-            Observation::NoAddress(observed) | Observation::OneWay(observed) if since.elapsed() >= QUIET => {
+            Observation::NoAddress(observed) | Observation::OneWay(observed)
+                if since.elapsed() >= QUIET =>
+            {
                 let services = cluster.get(&["service", GATEWAY]).await?;
                 // The load balancer of a cloud can need minutes. The decision must still come before the timeout.
-                let is_slow = services.iter().any(|service| may_be_starting(service, facts));
-                let patience = if is_slow { progress.timeout * 4 / 5 } else { Duration::ZERO };
+                let is_slow = services
+                    .iter()
+                    .any(|service| may_be_starting(service, facts));
+                let patience = if is_slow {
+                    progress.timeout * 4 / 5
+                } else {
+                    Duration::ZERO
+                };
                 if since.elapsed() >= CONFIRMATION && started.elapsed() >= patience {
                     let observed = format!("for {} s, {observed}", since.elapsed().as_secs());
                     return match outdated(name, &catalog.view) {
@@ -95,7 +122,11 @@ async fn detect(target: &TargetCluster<'_>, connection: &ConnectionArgs) -> Resu
                 }
                 if reported != *observed {
                     let seconds = patience.max(CONFIRMATION).as_secs();
-                    let reason = if is_slow { ", because its load balancer may be starting" } else { "" };
+                    let reason = if is_slow {
+                        ", because its load balancer may be starting"
+                    } else {
+                        ""
+                    };
                     progress.step(format_args!(
                         "{observed}; waiting up to {seconds} s before applying --no-inbound{reason}"
                     ));
@@ -111,7 +142,11 @@ async fn detect(target: &TargetCluster<'_>, connection: &ConnectionArgs) -> Resu
 }
 
 /// Prints how other clusters reach the cluster. Fails until the catalog agrees with its values.
-fn announce(target: &TargetCluster<'_>, catalog: &CatalogView, is_inbound: bool) -> Result<(), Failure> {
+fn announce(
+    target: &TargetCluster<'_>,
+    catalog: &CatalogView,
+    is_inbound: bool,
+) -> Result<(), Failure> {
     let TargetCluster { name, progress, .. } = target;
     let registered = catalog.view.clusters.get(name);
     // Servers of earlier releases drop the connectivity of a cluster.
@@ -126,14 +161,20 @@ fn announce(target: &TargetCluster<'_>, catalog: &CatalogView, is_inbound: bool)
     let addresses = registered.gateway_host_ports();
     if !is_inbound {
         match outdated(name, &catalog.view) {
-            Some(cause) => {
-                warn(&problem(format!("other clusters cannot reach {name}: {cause}"), "isthmus upgrade"))
-            }
-            None => progress.step(format_args!("{name} has no inbound address, so its gateways dial out")),
+            Some(cause) => warn(&problem(
+                format!("other clusters cannot reach {name}: {cause}"),
+                "isthmus upgrade",
+            )),
+            None => progress.step(format_args!(
+                "{name} has no inbound address, so its gateways dial out"
+            )),
         }
     } else if addresses.is_empty() {
-        let without =
-            if target.with_server { "" } else { "; if the cluster has no inbound address, use --no-inbound" };
+        let without = if target.with_server {
+            ""
+        } else {
+            "; if the cluster has no inbound address, use --no-inbound"
+        };
         return Err(problem(
             format!("the Service {GATEWAY} in {name} has no address for other clusters"),
             format!(
@@ -141,7 +182,10 @@ fn announce(target: &TargetCluster<'_>, catalog: &CatalogView, is_inbound: bool)
             ),
         ));
     } else {
-        progress.step(format_args!("other clusters reach {name} at {}", abbreviate(&addresses)));
+        progress.step(format_args!(
+            "other clusters reach {name} at {}",
+            abbreviate(&addresses)
+        ));
     }
     Ok(())
 }

@@ -18,7 +18,11 @@ pub(crate) const OF_INGRESS: &str = "--selector=app.kubernetes.io/managed-by=ist
 pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
     let of_server = format!("--selector=app.kubernetes.io/name={SERVER}");
     let deletions: [&[&str]; _] = [
-        &["serviceimports.multicluster.x-k8s.io", "--all-namespaces", OF_AGENT],
+        &[
+            "serviceimports.multicluster.x-k8s.io",
+            "--all-namespaces",
+            OF_AGENT,
+        ],
         &["services,endpointslices", "--all-namespaces", OF_AGENT],
         &[
             "endpointslices",
@@ -26,8 +30,16 @@ pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
             "--selector=endpointslice.kubernetes.io/managed-by=machines.isthmus.dev",
         ],
         &["clusterproperties.about.k8s.io", OF_AGENT],
-        &["configmaps", "--all-namespaces", "--field-selector=metadata.name=isthmus-ca"],
-        &["deployments,services,serviceaccounts,poddisruptionbudgets", "--all-namespaces", OF_INGRESS],
+        &[
+            "configmaps",
+            "--all-namespaces",
+            "--field-selector=metadata.name=isthmus-ca",
+        ],
+        &[
+            "deployments,services,serviceaccounts,poddisruptionbudgets",
+            "--all-namespaces",
+            OF_INGRESS,
+        ],
         &["gatewayclasses.gateway.networking.k8s.io", "isthmus"],
         &["gatewayclasses.gateway.networking.k8s.io", OF_INGRESS],
         &["secrets", OF_AGENT],
@@ -36,7 +48,9 @@ pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
         &["namespaces", "--selector=isthmus.dev/probe-expires"],
         &["persistentvolumeclaims", &of_server],
     ];
-    try_join_all(deletions.map(|arguments| cluster.delete(arguments))).await.map(drop)
+    try_join_all(deletions.map(|arguments| cluster.delete(arguments)))
+        .await
+        .map(drop)
 }
 
 /// Deletes the namespaces that the CLI has created for DaemonSets, if they are empty.
@@ -59,15 +73,24 @@ pub(crate) async fn remove_node_namespaces(cluster: &Cluster) -> Result<(), Fail
 /// Deletes the namespace of `cluster` if it is empty. Otherwise, returns its objects (`Kind/name`).
 pub(crate) async fn remove_namespace(cluster: &Cluster) -> Result<Vec<String>, Failure> {
     // The discovery fails while an aggregated API is unavailable. The namespace then stays.
-    let kinds = cluster.run(&["api-resources", "--namespaced", "--verbs=list,delete", "-o", "name"]).await?;
+    let kinds = cluster
+        .run(&[
+            "api-resources",
+            "--namespaced",
+            "--verbs=list,delete",
+            "-o",
+            "name",
+        ])
+        .await?;
     let kinds: Vec<&str> = kinds
         .lines()
         .filter(|kind| !matches!(*kind, "events" | "events.events.k8s.io" | "endpoints"))
         .collect();
     let objects = cluster.get(&[&kinds.join(",")]).await?;
     let kept = objects.iter().filter(|object| belongs_to_user(object));
-    let kept: Vec<String> =
-        kept.map(|object| format!("{}/{}", object.text("/kind"), object.name())).collect();
+    let kept: Vec<String> = kept
+        .map(|object| format!("{}/{}", object.text("/kind"), object.name()))
+        .collect();
     if kept.is_empty() {
         cluster.delete(&["namespace", &cluster.namespace]).await?;
     }

@@ -78,12 +78,19 @@ pub(crate) struct Platform(Vec<&'static Row>);
 
 /// The values of `--platform`.
 pub(crate) fn names() -> Vec<&'static str> {
-    TABLE.platforms.iter().map(|row| row.name.as_str()).collect()
+    TABLE
+        .platforms
+        .iter()
+        .map(|row| row.name.as_str())
+        .collect()
 }
 
 /// The arguments of each `kubectl get` whose objects the conditions need.
 pub(crate) fn queries() -> impl Iterator<Item = Vec<&'static str>> {
-    TABLE.objects.iter().map(|query| query.iter().map(String::as_str).collect())
+    TABLE
+        .objects
+        .iter()
+        .map(|query| query.iter().map(String::as_str).collect())
 }
 
 impl Platform {
@@ -95,7 +102,9 @@ impl Platform {
             let is_detected = (chosen.is_empty() || row.addon)
                 && any_holds(&row.detect, objects)
                 && !any_holds(&row.unless, objects);
-            let is_base = rows.iter().any(|later| later.base.as_ref() == Some(&row.name));
+            let is_base = rows
+                .iter()
+                .any(|later| later.base.as_ref() == Some(&row.name));
             if is_detected || is_base || chosen.contains(&row.name) {
                 rows.insert(0, row);
             }
@@ -105,10 +114,22 @@ impl Platform {
 
     /// The names of the rows, without those that another one implies.
     pub(crate) fn names(&self) -> Vec<&'static str> {
-        let is_base = |row: &Row| self.0.iter().any(|other| other.base.as_ref() == Some(&row.name));
-        let names: Vec<&str> =
-            self.0.iter().filter(|row| !is_base(row)).map(|row| row.name.as_str()).collect();
-        if names.is_empty() { vec!["generic"] } else { names }
+        let is_base = |row: &Row| {
+            self.0
+                .iter()
+                .any(|other| other.base.as_ref() == Some(&row.name))
+        };
+        let names: Vec<&str> = self
+            .0
+            .iter()
+            .filter(|row| !is_base(row))
+            .map(|row| row.name.as_str())
+            .collect();
+        if names.is_empty() {
+            vec!["generic"]
+        } else {
+            names
+        }
     }
 
     pub(crate) fn values(&self) -> Value {
@@ -118,21 +139,29 @@ impl Platform {
     /// The maps `service`, `internal` and `public`, if the platform creates load balancers.
     pub(crate) fn load_balancer(&self) -> Option<Value> {
         let layers = || self.0.iter().map(|row| &row.load_balancer);
-        layers().any(|layer| !layer.is_null()).then(|| without_nulls(merged(layers())))
+        layers()
+            .any(|layer| !layer.is_null())
+            .then(|| without_nulls(merged(layers())))
     }
 
     pub(crate) fn dns_backend(&self) -> Option<&'static str> {
-        self.0.iter().rev().find_map(|row| row.dns_backend.as_deref())
+        self.0
+            .iter()
+            .rev()
+            .find_map(|row| row.dns_backend.as_deref())
     }
 
     /// The notes for these objects and chart `values`, each with the check that it fails.
     pub(crate) fn notes(&self, objects: &[Value], values: &Value) -> Vec<(Option<Check>, Failure)> {
         let applies = |note: &&Note| {
-            note.feature.is_none_or(|feature| feature.is_enabled(values))
+            note.feature
+                .is_none_or(|feature| feature.is_enabled(values))
                 && (note.when.is_empty() || any_holds(&note.when, objects))
         };
         let notes = self.0.iter().flat_map(|row| &row.notes).filter(applies);
-        let mut notes: Vec<_> = notes.map(|note| (note.check, problem(&note.cause, &note.next))).collect();
+        let mut notes: Vec<_> = notes
+            .map(|note| (note.check, problem(&note.cause, &note.next)))
+            .collect();
         notes.dedup();
         notes
     }
@@ -151,7 +180,11 @@ pub(crate) fn applicable(suggested: &Value, release: &Release) -> Value {
         ("nodeTolerations", has_webhook(&current)),
     ];
     let unused = parts.into_iter().filter(|(_, is_in_use)| !is_in_use);
-    Value::Object(unused.filter_map(|(key, _)| Some((key.to_owned(), suggested.get(key)?.clone()))).collect())
+    Value::Object(
+        unused
+            .filter_map(|(key, _)| Some((key.to_owned(), suggested.get(key)?.clone())))
+            .collect(),
+    )
 }
 
 fn any_holds(conditions: &[Condition], objects: &[Value]) -> bool {

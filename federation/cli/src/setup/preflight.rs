@@ -34,7 +34,13 @@ impl Preflight<'_> {
         let by_check = [
             (Check::Nodes, Vec::from_iter(self.nodes())),
             (Check::Storage, Vec::from_iter(self.storage())),
-            (Check::Addresses, self.shared_network().into_iter().chain(self.vip_overlaps()).collect()),
+            (
+                Check::Addresses,
+                self.shared_network()
+                    .into_iter()
+                    .chain(self.vip_overlaps())
+                    .collect(),
+            ),
             (Check::NodePorts, self.node_ports()),
         ];
         self.namespace()
@@ -46,13 +52,23 @@ impl Preflight<'_> {
 
     /// What may make the installation fail, although the facts cannot prove it.
     pub(crate) fn warnings(&self) -> Vec<Failure> {
-        let by_check = [(Check::Nodes, self.architectures()), (Check::NetworkPolicy, self.default_deny())];
+        let by_check = [
+            (Check::Nodes, self.architectures()),
+            (Check::NetworkPolicy, self.default_deny()),
+        ];
         self.unless_skipped(by_check.map(|(check, warning)| (check, Vec::from_iter(warning))))
     }
 
-    fn unless_skipped(&self, by_check: impl IntoIterator<Item = (Check, Vec<Failure>)>) -> Vec<Failure> {
-        let active = by_check.into_iter().filter(|(check, _)| !self.skipped.contains(check));
-        active.flat_map(|(check, failures)| failures.into_iter().map(move |it| check.failed(it))).collect()
+    fn unless_skipped(
+        &self,
+        by_check: impl IntoIterator<Item = (Check, Vec<Failure>)>,
+    ) -> Vec<Failure> {
+        let active = by_check
+            .into_iter()
+            .filter(|(check, _)| !self.skipped.contains(check));
+        active
+            .flat_map(|(check, failures)| failures.into_iter().map(move |it| check.failed(it)))
+            .collect()
     }
 
     /// The network of the pods.
@@ -64,7 +80,8 @@ impl Preflight<'_> {
 
     /// With load balancers, an autoscaler may add the first node for the pods of Isthmus.
     fn nodes(&self) -> Option<Failure> {
-        let has_node_port = |component| self.values.text(&format!("/{component}/service/type")) == "NodePort";
+        let has_node_port =
+            |component| self.values.text(&format!("/{component}/service/type")) == "NodePort";
         let for_server = self.with_server && has_node_port("server") && !self.has_server_address;
         let for_gateways = self.values.is_true("/gateway/enabled")
             && exposes_gateways(self.values)
@@ -80,11 +97,18 @@ impl Preflight<'_> {
 
     /// The CLI cannot read the image. `make images` builds it for the same CPU as the CLI.
     fn architectures(&self) -> Option<Failure> {
-        let own = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-        let of_nodes =
-            of_kind(&self.facts.objects, "Node").map(|node| node.text("/status/nodeInfo/architecture"));
+        let own = if cfg!(target_arch = "aarch64") {
+            "arm64"
+        } else {
+            "amd64"
+        };
+        let of_nodes = of_kind(&self.facts.objects, "Node")
+            .map(|node| node.text("/status/nodeInfo/architecture"));
         let others: BTreeSet<&str> = of_nodes.filter(|it| !it.is_empty() && *it != own).collect();
-        let is_selected = !self.values.at("/agent/nodeSelector/kubernetes.io~1arch").is_null();
+        let is_selected = !self
+            .values
+            .at("/agent/nodeSelector/kubernetes.io~1arch")
+            .is_null();
         (!others.is_empty() && !is_selected).then(|| {
             problem(
                 format!("{} has {} nodes, and an image from this machine is only for {own}", self.name, Vec::from_iter(others).join(" and ")),
@@ -102,7 +126,11 @@ impl Preflight<'_> {
         let policy = of_kind(&self.facts.objects, "NetworkPolicy").find(selects_all)?;
         (!self.values.is_true("/networkPolicy/enabled")).then(|| {
             problem(
-                format!("the NetworkPolicy {} in {} isolates the pods of Isthmus", policy.key(), self.name),
+                format!(
+                    "the NetworkPolicy {} in {} isolates the pods of Isthmus",
+                    policy.key(),
+                    self.name
+                ),
                 "use --set networkPolicy.enabled=true",
             )
         })
@@ -110,7 +138,11 @@ impl Preflight<'_> {
 
     /// The probes call each other in this namespace, and policies in it apply to the whole mesh.
     fn namespace(&self) -> Option<Failure> {
-        let mut others = self.clusterset.clusters.values().map(|saved| &saved.access.namespace);
+        let mut others = self
+            .clusterset
+            .clusters
+            .values()
+            .map(|saved| &saved.access.namespace);
         let other = others.find(|other| *other != self.namespace)?;
         Some(problem(
             format!("the other clusters use the system namespace {other}"),
@@ -137,7 +169,10 @@ impl Preflight<'_> {
         } else {
             format!("StorageClass {class}")
         };
-        let cause = format!("{} has no {missing} for the volume of the federation server", self.name);
+        let cause = format!(
+            "{} has no {missing} for the volume of the federation server",
+            self.name
+        );
         Some(problem(
             cause,
             "choose one of `kubectl get storageclass` with --set server.storage.className=NAME",
@@ -169,7 +204,13 @@ impl Preflight<'_> {
 
     fn vip_overlaps(&self) -> Vec<Failure> {
         let defaults = VipRanges::FOR_NEW_CLUSTERSETS;
-        let nodes: Vec<IpNet> = self.facts.node_addresses.iter().copied().map(IpNet::from).collect();
+        let nodes: Vec<IpNet> = self
+            .facts
+            .node_addresses
+            .iter()
+            .copied()
+            .map(IpNet::from)
+            .collect();
         let pods: Vec<IpNet> = self
             .facts
             .pod_ranges
@@ -177,10 +218,18 @@ impl Preflight<'_> {
             .copied()
             .chain(self.facts.pod_addresses.iter().copied().map(IpNet::from))
             .collect();
-        let used = [("pods", &pods), ("Services", &self.facts.service_ranges), ("nodes", &nodes)];
+        let used = [
+            ("pods", &pods),
+            ("Services", &self.facts.service_ranges),
+            ("nodes", &nodes),
+        ];
         let mut problems = Vec::new();
         for (family, default) in [("v4", IpNet::from(defaults.v4)), ("v6", defaults.v6.into())] {
-            let vips = self.values.text(&format!("/server/vips/{family}")).parse().unwrap_or(default);
+            let vips = self
+                .values
+                .text(&format!("/server/vips/{family}"))
+                .parse()
+                .unwrap_or(default);
             problems.extend(used.iter().filter_map(|(users, ranges)| {
                 let range = ranges.iter().find(|range| overlap(range, &vips))?;
                 Some(problem(
@@ -206,10 +255,20 @@ impl Preflight<'_> {
                 .node_ports
                 .get(&port)
                 .filter(|user| **user != format!("{}/{service}", self.namespace))?;
-            let is_exposed = if service == SERVER { self.with_server } else { exposes_gateways(self.values) };
+            let is_exposed = if service == SERVER {
+                self.with_server
+            } else {
+                exposes_gateways(self.values)
+            };
             (values.text("/type") == "NodePort" && is_exposed).then(|| {
-                let cause = format!("the Service {user} in {} already uses the node port {port}", self.name);
-                problem(cause, format!("choose another one with --set {component}.service.{key}=PORT"))
+                let cause = format!(
+                    "the Service {user} in {} already uses the node port {port}",
+                    self.name
+                );
+                problem(
+                    cause,
+                    format!("choose another one with --set {component}.service.{key}=PORT"),
+                )
             })
         };
         ports.into_iter().filter_map(conflict).collect()

@@ -35,12 +35,21 @@ impl Probe {
     /// Creates nothing yet.
     pub(crate) fn new(cluster: &Cluster) -> Self {
         let name = format!("isthmus-probe-{:08x}", rand::random::<u32>());
-        Self { cluster: cluster.clone(), name, proxy_label: None, has_namespace: Arc::default() }
+        Self {
+            cluster: cluster.clone(),
+            name,
+            proxy_label: None,
+            has_namespace: Arc::default(),
+        }
     }
 
     /// Another probe, in the namespace of [`Self::create_namespace`].
     pub(crate) fn with_proxy(&self, name: &str, label: (&'static str, &'static str)) -> Self {
-        Self { name: name.to_owned(), proxy_label: Some(label), ..Self::new(&self.in_namespace()) }
+        Self {
+            name: name.to_owned(),
+            proxy_label: Some(label),
+            ..Self::new(&self.in_namespace())
+        }
     }
 
     fn in_namespace(&self) -> Cluster {
@@ -53,7 +62,10 @@ impl Probe {
 
     /// Its name in all clusters, after [`Self::export`]. The final dot prevents lookups in the search domains.
     pub(crate) fn host(&self) -> String {
-        format!("{}.{}.svc.clusterset.local.", self.name, self.cluster.namespace)
+        format!(
+            "{}.{}.svc.clusterset.local.",
+            self.name, self.cluster.namespace
+        )
     }
 
     fn labels(&self) -> Value {
@@ -63,19 +75,33 @@ impl Probe {
     /// Creates the temporary namespace, with the pull secrets of the `agent` Deployment. It has the default pod security level of the
     /// cluster, as the namespace of a new application does.
     pub(crate) async fn create_namespace(&self, agent: &Value) -> Result<(), Failure> {
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let now = SystemTime::UNIX_EPOCH
+            .elapsed()
+            .unwrap_or_default()
+            .as_secs();
         // No Job can own a namespace, so a killed command leaves it behind.
         self.cluster
-            .delete(&["namespaces", &format!("--selector={EXPIRES_LABEL}<{now}"), "--wait=false"])
+            .delete(&[
+                "namespaces",
+                &format!("--selector={EXPIRES_LABEL}<{now}"),
+                "--wait=false",
+            ])
             .await?;
         let labels = json!({"app.kubernetes.io/part-of": "isthmus", EXPIRES_LABEL: (now + LIFETIME_SECONDS).to_string()});
         let mut objects = vec![
             json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.name, "labels": labels}}),
         ];
         for reference in agent.list("/spec/template/spec/imagePullSecrets") {
-            let secrets = self.cluster.get(&["secret", reference.text("/name")]).await?;
-            let copy =
-                |secret: &Value| merged([&without(secret, &["metadata"]), &json!({"metadata": reference})]);
+            let secrets = self
+                .cluster
+                .get(&["secret", reference.text("/name")])
+                .await?;
+            let copy = |secret: &Value| {
+                merged([
+                    &without(secret, &["metadata"]),
+                    &json!({"metadata": reference}),
+                ])
+            };
             objects.extend(secrets.iter().map(copy));
         }
         self.has_namespace.store(true, Ordering::Relaxed);
@@ -111,7 +137,13 @@ impl Probe {
         let agent = agent.at("/spec/template/spec");
         // OpenShift gives each namespace its own ids. Elsewhere, the pod runs as the user of the image.
         let ids: &[&str] = match self.proxy_label {
-            Some(_) => &["runAsUser", "runAsGroup", "fsGroup", "supplementalGroups", "seLinuxOptions"],
+            Some(_) => &[
+                "runAsUser",
+                "runAsGroup",
+                "fsGroup",
+                "supplementalGroups",
+                "seLinuxOptions",
+            ],
             None => &[],
         };
         let container = json!({
@@ -133,26 +165,42 @@ impl Probe {
             "nodeSelector": agent.at("/nodeSelector"),
             "tolerations": agent.at("/tolerations"),
         });
-        let proxy = self.proxy_label.map(|(label, value)| json!({label: value})).unwrap_or_default();
+        let proxy = self
+            .proxy_label
+            .map(|(label, value)| json!({label: value}))
+            .unwrap_or_default();
         json!({"metadata": {"labels": merged([&self.labels(), &proxy])}, "spec": pod})
     }
 
     /// Exports the pod. The PROXY protocol tells it the identity with which a connection has arrived.
     pub(crate) async fn export(&self) -> Result<(), Failure> {
-        let ports = ["TCP", "UDP"]
-            .map(|protocol| json!({"name": protocol.to_lowercase(), "port": PORT, "protocol": protocol}));
-        let spec = json!({"selector": self.labels(), "ports": ports, "ipFamilyPolicy": "PreferDualStack"});
+        let ports = ["TCP", "UDP"].map(
+            |protocol| json!({"name": protocol.to_lowercase(), "port": PORT, "protocol": protocol}),
+        );
+        let spec =
+            json!({"selector": self.labels(), "ports": ports, "ipFamilyPolicy": "PreferDualStack"});
         let metadata = json!({"annotations": {"isthmus.dev/proxy-protocol": "v2"}});
         let export = json!({"apiVersion": "multicluster.x-k8s.io/v1alpha1", "kind": "ServiceExport", "metadata": metadata});
-        self.create_owned([json!({"apiVersion": "v1", "kind": "Service", "spec": spec}), export]).await
+        self.create_owned([
+            json!({"apiVersion": "v1", "kind": "Service", "spec": spec}),
+            export,
+        ])
+        .await
     }
 
     async fn create_owned<const N: usize>(&self, objects: [Value; N]) -> Result<(), Failure> {
-        let job = self.cluster.get(&["job", &self.name]).await?.pop().unwrap_or_default();
+        let job = self
+            .cluster
+            .get(&["job", &self.name])
+            .await?
+            .pop()
+            .unwrap_or_default();
         let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": self.name, "uid": job.at("/metadata/uid"), "blockOwnerDeletion": true});
-        let metadata =
-            json!({"metadata": {"name": self.name, "labels": self.labels(), "ownerReferences": [owner]}});
-        self.cluster.create(&objects.map(|object| merged([&object, &metadata]))).await.map(drop)
+        let metadata = json!({"metadata": {"name": self.name, "labels": self.labels(), "ownerReferences": [owner]}});
+        self.cluster
+            .create(&objects.map(|object| merged([&object, &metadata])))
+            .await
+            .map(drop)
     }
 
     /// Runs a subcommand of `isthmus probe` in the pod, with one result for each target.
@@ -167,15 +215,26 @@ impl Probe {
             .cluster
             .run(
                 &[
-                    &["exec", &job, "--container=probe", "--", "/usr/local/bin/isthmus", "probe"],
+                    &[
+                        "exec",
+                        &job,
+                        "--container=probe",
+                        "--",
+                        "/usr/local/bin/isthmus",
+                        "probe",
+                    ],
                     command,
                     &targets,
                 ]
                 .concat(),
             )
             .await?;
-        serde_json::from_str(&output)
-            .map_err(|error| Failure::new(Kind::Refused, format!("the probe printed invalid JSON: {error}")))
+        serde_json::from_str(&output).map_err(|error| {
+            Failure::new(
+                Kind::Refused,
+                format!("the probe printed invalid JSON: {error}"),
+            )
+        })
     }
 
     /// Returns when all pods have ended. Kubernetes needs some more seconds for the empty namespace.
@@ -183,13 +242,23 @@ impl Probe {
         let with_proxies = async {
             // The operator may lack the permission to create the namespace.
             if !self.has_namespace.load(Ordering::Relaxed)
-                || self.cluster.get(&["namespace", &self.name]).await?.is_empty()
+                || self
+                    .cluster
+                    .get(&["namespace", &self.name])
+                    .await?
+                    .is_empty()
             {
                 return Ok(());
             }
             // While the pods exist, the agent writes into their namespace, which a terminating one rejects.
-            let jobs = self.in_namespace().delete(&["jobs", "--all", "--cascade=foreground"]).await;
-            self.cluster.delete(&["namespace", &self.name, "--wait=false"]).await.and(jobs)
+            let jobs = self
+                .in_namespace()
+                .delete(&["jobs", "--all", "--cascade=foreground"])
+                .await;
+            self.cluster
+                .delete(&["namespace", &self.name, "--wait=false"])
+                .await
+                .and(jobs)
         };
         let job = ["job", &self.name, "--cascade=foreground"];
         let (own, with_proxies) = tokio::join!(self.cluster.delete(&job), with_proxies);
@@ -211,5 +280,10 @@ pub(crate) async fn removing<T>(
         removed = futures::future::join_all(removals) => removed,
         () = interrupted() => Vec::new(),
     };
-    result.and_then(|value| removed.into_iter().collect::<Result<(), _>>().map(|()| value))
+    result.and_then(|value| {
+        removed
+            .into_iter()
+            .collect::<Result<(), _>>()
+            .map(|()| value)
+    })
 }

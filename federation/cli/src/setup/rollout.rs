@@ -22,7 +22,12 @@ const MAX_DETAIL: usize = 400;
 
 async fn observe(cluster: &Cluster, name: &str, until: Until) -> Result<State, Failure> {
     let selector = format!("--selector=app.kubernetes.io/name={name}");
-    Ok(state(&cluster.get(&["deployments,statefulsets,daemonsets,jobs,pods", &selector]).await?, until))
+    Ok(state(
+        &cluster
+            .get(&["deployments,statefulsets,daemonsets,jobs,pods", &selector])
+            .await?,
+        until,
+    ))
 }
 
 pub(crate) async fn is_ready(cluster: &Cluster, name: &str) -> Result<bool, Failure> {
@@ -48,14 +53,21 @@ pub(crate) async fn wait(
             }
             State::Waiting(obstacle) => obstacle,
         };
-        blocked_since = obstacle.patience.map(|_| blocked_since.unwrap_or_else(Instant::now));
-        let is_hopeless =
-            obstacle.patience.zip(blocked_since).is_some_and(|(patience, since)| since.elapsed() >= patience);
+        blocked_since = obstacle
+            .patience
+            .map(|_| blocked_since.unwrap_or_else(Instant::now));
+        let is_hopeless = obstacle
+            .patience
+            .zip(blocked_since)
+            .is_some_and(|(patience, since)| since.elapsed() >= patience);
         if is_hopeless || started.elapsed() >= progress.timeout {
             return Err(explain(cluster, name, obstacle).await);
         }
         if started.elapsed() >= QUIET && reported != obstacle.cause {
-            progress.step(format_args!("waiting for {name} in {}: {}", cluster.context, obstacle.cause));
+            progress.step(format_args!(
+                "waiting for {name} in {}: {}",
+                cluster.context, obstacle.cause
+            ));
             reported = obstacle.cause;
         }
         sleep(POLL_INTERVAL).await;
@@ -72,7 +84,9 @@ pub(crate) async fn wait_for_node_proxies(
         return Ok(());
     }
     let mut cluster = cluster.clone();
-    values.text("/nodeNamespace").clone_into(&mut cluster.namespace);
+    values
+        .text("/nodeNamespace")
+        .clone_into(&mut cluster.namespace);
     wait(&cluster, "isthmus-node", Until::Ready, progress).await
 }
 
@@ -82,23 +96,45 @@ async fn explain(cluster: &Cluster, name: &str, obstacle: Obstacle) -> Failure {
     let mut next = format!("{kubectl} get events --field-selector type=Warning");
     let mut detail = None;
     if let Some(pod) = &obstacle.pod_with_log {
-        let log = cluster.run(&["logs", pod, "--tail=100"]).await.unwrap_or_default();
-        let is_problem = |line: &&str| ["ERROR", "WARN", "error"].iter().any(|level| line.contains(level));
-        detail = log.lines().rev().find(is_problem).or_else(|| log.lines().last()).map(str::to_owned);
+        let log = cluster
+            .run(&["logs", pod, "--tail=100"])
+            .await
+            .unwrap_or_default();
+        let is_problem = |line: &&str| {
+            ["ERROR", "WARN", "error"]
+                .iter()
+                .any(|level| line.contains(level))
+        };
+        detail = log
+            .lines()
+            .rev()
+            .find(is_problem)
+            .or_else(|| log.lines().last())
+            .map(str::to_owned);
         next = format!("{kubectl} logs {pod}");
     } else if obstacle.next.is_none() {
         let events = cluster
-            .get(&["events", "--field-selector=type=Warning", "--sort-by=.lastTimestamp"])
+            .get(&[
+                "events",
+                "--field-selector=type=Warning",
+                "--sort-by=.lastTimestamp",
+            ])
             .await
             .unwrap_or_default();
         let is_own = |event: &&Value| event.text("/involvedObject/name").contains(name);
-        detail = events.iter().rfind(is_own).map(|event| event.text("/message").to_owned());
+        detail = events
+            .iter()
+            .rfind(is_own)
+            .map(|event| event.text("/message").to_owned());
     }
     let detail = detail
         .map(|text| format!(": {}", text.chars().take(MAX_DETAIL).collect::<String>()))
         .unwrap_or_default();
     problem(
-        format!("{name} in {} is not ready: {}{detail}", cluster.context, obstacle.cause),
+        format!(
+            "{name} in {} is not ready: {}{detail}",
+            cluster.context, obstacle.cause
+        ),
         obstacle.next.map_or(next, str::to_owned),
     )
 }

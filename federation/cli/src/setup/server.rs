@@ -40,16 +40,24 @@ pub(crate) struct Server<'a> {
 pub(crate) async fn members(client: &Client) -> Result<Vec<Member>, Failure> {
     let members = client.call(client.admin.members()).await?.into_iter();
     Ok(members
-        .map(|member| Member { id: member.id, api: member.api_address, raft: member.raft_address })
+        .map(|member| Member {
+            id: member.id,
+            api: member.api_address,
+            raft: member.raft_address,
+        })
         .collect())
 }
 
 /// The server of a release with these values, if it has an address.
 pub(super) fn own_member(values: &Value) -> Option<Member> {
     let values = with_defaults(values);
-    let own =
-        values.list("/server/members").iter().find(|member| member.at("/id") == values.at("/server/id"))?;
-    serde_json::from_value(own.clone()).ok().filter(|own: &Member| !own.api.starts_with(PENDING))
+    let own = values
+        .list("/server/members")
+        .iter()
+        .find(|member| member.at("/id") == values.at("/server/id"))?;
+    serde_json::from_value(own.clone())
+        .ok()
+        .filter(|own: &Member| !own.api.starts_with(PENDING))
 }
 
 fn has_balancer(values: &Value) -> bool {
@@ -81,16 +89,26 @@ impl Server<'_> {
     }
 
     fn id(&self, saved: &Clusterset) -> u64 {
-        let reserved = saved.clusters.get(&self.target.name).and_then(|own| own.server.clone());
-        let others = saved.clusters.values().filter_map(|saved| saved.server.as_ref()).chain(self.group);
-        self.installed()
-            .or(reserved)
-            .map_or_else(|| others.map(|member| member.id).max().unwrap_or(0) + 1, |own| own.id)
+        let reserved = saved
+            .clusters
+            .get(&self.target.name)
+            .and_then(|own| own.server.clone());
+        let others = saved
+            .clusters
+            .values()
+            .filter_map(|saved| saved.server.as_ref())
+            .chain(self.group);
+        self.installed().or(reserved).map_or_else(
+            || others.map(|member| member.id).max().unwrap_or(0) + 1,
+            |own| own.id,
+        )
     }
 
     /// The addresses, as far as they are known before the Service exists. Those of a member cannot change.
     fn member(&self, id: u64, balancer: Option<&str>) -> Member {
-        let TargetCluster { arguments, facts, .. } = self.target;
+        let TargetCluster {
+            arguments, facts, ..
+        } = self.target;
         let values = self.target.all_values();
         let service = values.at("/server/service");
         let (found, api, raft) = match service.text("/type") {
@@ -99,16 +117,30 @@ impl Server<'_> {
                 service.number("/apiNodePort"),
                 service.number("/raftNodePort"),
             ),
-            _ => (balancer.map(str::to_owned), service.number("/apiPort"), 7401),
+            _ => (
+                balancer.map(str::to_owned),
+                service.number("/apiPort"),
+                7401,
+            ),
         };
-        let host = arguments.server_address.clone().or(found).unwrap_or_else(|| PENDING.to_owned());
-        let host = if host.parse::<Ipv6Addr>().is_ok() { format!("[{host}]") } else { host };
+        let host = arguments
+            .server_address
+            .clone()
+            .or(found)
+            .unwrap_or_else(|| PENDING.to_owned());
+        let host = if host.parse::<Ipv6Addr>().is_ok() {
+            format!("[{host}]")
+        } else {
+            host
+        };
         let is_in_group = |own: &Member| self.group.is_empty() || self.group.contains(own);
-        self.installed().filter(is_in_group).unwrap_or_else(|| Member {
-            id,
-            api: format!("{host}:{api}"),
-            raft: format!("{host}:{raft}"),
-        })
+        self.installed()
+            .filter(is_in_group)
+            .unwrap_or_else(|| Member {
+                id,
+                api: format!("{host}:{api}"),
+                raft: format!("{host}:{raft}"),
+            })
     }
 
     fn values(&self, own: &Member) -> Value {
@@ -116,8 +148,12 @@ impl Server<'_> {
         if self.installed().as_ref() == Some(own) {
             return values;
         }
-        let members: Vec<&Member> =
-            self.group.iter().filter(|member| member.id != own.id).chain([own]).collect();
+        let members: Vec<&Member> = self
+            .group
+            .iter()
+            .filter(|member| member.id != own.id)
+            .chain([own])
+            .collect();
         let replicas = u8::from(!own.api.starts_with(PENDING));
         merged([
             &values,
@@ -132,32 +168,55 @@ impl Server<'_> {
 
     /// The manifests of the [`Self::planned`] server.
     pub(crate) async fn manifests(&self) -> Result<String, Failure> {
-        let TargetCluster { helm, cluster, server, .. } = self.target;
-        helm.manifests(cluster, server, &self.values(&self.planned())).await
+        let TargetCluster {
+            helm,
+            cluster,
+            server,
+            ..
+        } = self.target;
+        helm.manifests(cluster, server, &self.values(&self.planned()))
+            .await
     }
 
     /// Installs the release. The first server is ready afterwards; another one runs, and waits for [`Self::add`].
     pub(crate) async fn start(&self) -> Result<Member, Failure> {
-        let TargetCluster { helm, cluster, home, name, progress, .. } = self.target;
+        let TargetCluster {
+            helm,
+            cluster,
+            home,
+            name,
+            progress,
+            ..
+        } = self.target;
         let save = |saved: &mut Clusterset, own: Member| {
             saved.clusters.entry(name.clone()).or_default().server = Some(own)
         };
         let reserve = |saved: &mut Clusterset| {
-            let own = self.installed().unwrap_or_else(|| Member { id: self.id(saved), ..Member::default() });
+            let own = self.installed().unwrap_or_else(|| Member {
+                id: self.id(saved),
+                ..Member::default()
+            });
             save(saved, own.clone());
             own.id
         };
         let mut own = self.member(home.update(reserve).await?, None);
-        progress.step(format_args!("installing federation server {} in {name}", own.id));
+        progress.step(format_args!(
+            "installing federation server {} in {name}",
+            own.id
+        ));
         self.store_ca().await?;
-        helm.apply(cluster, &self.target.server, &self.values(&own)).await?;
+        helm.apply(cluster, &self.target.server, &self.values(&own))
+            .await?;
         if own.api.starts_with(PENDING) {
             progress.step("waiting for the address of its load balancer");
             own = self.member(own.id, Some(&self.wait_for_balancer().await?));
             let (_, release) = super::target::releases(helm, cluster).await?;
             helm.apply(cluster, &release, &self.values(&own)).await?;
         }
-        let host = own.api.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
+        let host = own
+            .api
+            .rsplit_once(':')
+            .map_or("", |(host, _)| host.trim_matches(['[', ']']));
         if self.target.arguments.server_address.is_none()
             && self.installed().is_none()
             && self.target.facts.node_rank(host).is_some()
@@ -168,7 +227,11 @@ impl Server<'_> {
             ));
         }
         home.update(|saved| save(saved, own.clone())).await?;
-        let until = if self.group.is_empty() { Until::Ready } else { Until::Started };
+        let until = if self.group.is_empty() {
+            Until::Ready
+        } else {
+            Until::Started
+        };
         rollout::wait(cluster, SERVER, until, progress).await?;
         Ok(own)
     }
@@ -187,13 +250,18 @@ impl Server<'_> {
             })
         };
         cluster
-            .apply_secret(secret, json!({"ca.pem": *read("ca.pem")?, "ca-key.pem": *read("ca-key.pem")?}))
+            .apply_secret(
+                secret,
+                json!({"ca.pem": *read("ca.pem")?, "ca-key.pem": *read("ca-key.pem")?}),
+            )
             .await
     }
 
     /// ServiceLB of k3s lists the addresses of the nodes, one by one as its pods start.
     async fn wait_for_balancer(&self) -> Result<String, Failure> {
-        let TargetCluster { facts, progress, .. } = self.target;
+        let TargetCluster {
+            facts, progress, ..
+        } = self.target;
         let read = async || progress.retry(async || self.balancer().await).await;
         let mut host = read().await?;
         let deadline = Instant::now() + PREFERRED_NODE_TIMEOUT;
@@ -206,27 +274,53 @@ impl Server<'_> {
 
     async fn balancer(&self) -> Result<String, Failure> {
         let services = self.target.cluster.get(&["service", SERVER]).await?;
-        if services.iter().any(|service| service.text("/spec/type") == "ClusterIP") {
-            let cause = "other clusters cannot find a federation server with a Service of type ClusterIP";
-            return Err(Failure::new(Kind::Usage, cause).hint("name its address with --server-address"));
+        if services
+            .iter()
+            .any(|service| service.text("/spec/type") == "ClusterIP")
+        {
+            let cause =
+                "other clusters cannot find a federation server with a Service of type ClusterIP";
+            return Err(
+                Failure::new(Kind::Usage, cause).hint("name its address with --server-address")
+            );
         }
-        let addresses = services.iter().flat_map(|service| service.list("/status/loadBalancer/ingress"));
+        let addresses = services
+            .iter()
+            .flat_map(|service| service.list("/status/loadBalancer/ingress"));
         let host = addresses
             .flat_map(|it| [it.text("/hostname"), it.text("/ip")])
             .filter(|host| !host.is_empty())
             .min_by_key(|host| self.target.facts.node_rank(host));
         host.map(str::to_owned).ok_or_else(|| {
-            let cause =
-                format!("the Service {SERVER} in {} gets no address from a load balancer", self.target.name);
-            problem(cause, "install a load balancer controller, or use --set server.service.type=NodePort")
+            let cause = format!(
+                "the Service {SERVER} in {} gets no address from a load balancer",
+                self.target.name
+            );
+            problem(
+                cause,
+                "install a load balancer controller, or use --set server.service.type=NodePort",
+            )
         })
     }
 
     /// Makes a started server a voter.
-    pub(crate) async fn add(&self, own: &Member, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let TargetCluster { helm, cluster, home, progress, .. } = self.target;
+    pub(crate) async fn add(
+        &self,
+        own: &Member,
+        connection: &ConnectionArgs,
+    ) -> Result<(), Failure> {
+        let TargetCluster {
+            helm,
+            cluster,
+            home,
+            progress,
+            ..
+        } = self.target;
         let _lock = home.lock(MEMBERS_LOCK).await?;
-        progress.step(format_args!("adding server {} at {} to the Raft group", own.id, own.api));
+        progress.step(format_args!(
+            "adding server {} at {} to the Raft group",
+            own.id, own.api
+        ));
         let Member { id, api, raft } = own.clone();
         let add = MembersCommand::Add {
             id,
@@ -240,11 +334,15 @@ impl Server<'_> {
             .retry(async || members::change(&Client::connect(connection).await?, add.clone()).await)
             .await;
         added.map_err(|failure| {
-            failure
-                .hint(format!("let the other servers reach {}, or choose another --server-address", own.raft))
+            failure.hint(format!(
+                "let the other servers reach {}, or choose another --server-address",
+                own.raft
+            ))
         })?;
         rollout::wait(cluster, SERVER, Until::Ready, progress).await?;
-        let group = progress.retry(async || members(&Client::connect(connection).await?).await).await?;
+        let group = progress
+            .retry(async || members(&Client::connect(connection).await?).await)
+            .await?;
         announce(helm, home, &group).await
     }
 }
@@ -253,22 +351,39 @@ impl Server<'_> {
 /// group, or wait for servers that no longer exist.
 pub(crate) async fn announce(helm: &Helm, home: &Home, group: &[Member]) -> Result<(), Failure> {
     let saved = home.load()?;
-    let servers =
-        saved.servers().into_iter().filter(|(own, _)| group.iter().any(|member| member.id == own.id));
+    let servers = saved
+        .servers()
+        .into_iter()
+        .filter(|(own, _)| group.iter().any(|member| member.id == own.id));
     let updates = servers.map(async |(_, cluster)| {
-        let release = helm.release(cluster, &format!("statefulset/{SERVER}"), SERVER).await?;
+        let release = helm
+            .release(cluster, &format!("statefulset/{SERVER}"), SERVER)
+            .await?;
         let is_listed = |member: &&Member| {
-            release.values.list("/server/members").iter().any(|it| it.number("/id") == member.id)
+            release
+                .values
+                .list("/server/members")
+                .iter()
+                .any(|it| it.number("/id") == member.id)
         };
-        let added = json!(group.iter().filter(|member| !is_listed(member)).collect::<Vec<_>>());
+        let added = json!(
+            group
+                .iter()
+                .filter(|member| !is_listed(member))
+                .collect::<Vec<_>>()
+        );
         // Another version of the chart would upgrade the server.
         if added.list("") == release.values.list("/server/addedMembers")
             || release.version.as_deref() != Some(VERSION)
         {
             return Ok(());
         }
-        helm.apply(cluster, &release, &merged([&release.values, &json!({"server": {"addedMembers": added}})]))
-            .await
+        helm.apply(
+            cluster,
+            &release,
+            &merged([&release.values, &json!({"server": {"addedMembers": added}})]),
+        )
+        .await
     });
     // The membership has changed, and an unavailable cluster must not make that look like a failure.
     for failure in join_all(updates).await.into_iter().filter_map(Result::err) {
@@ -288,9 +403,14 @@ mod tests {
     fn agent_avoids_the_load_balancer_of_the_local_server() {
         let values = |kind, api| {
             let members = json!([{"id": 1, "api": "a:7400", "raft": "a:7401"}, {"id": 2, "api": api, "raft": "b:7401"}]);
-            local_server_values(&json!({"server": {"id": 2, "members": members, "service": {"type": kind}}}))
+            local_server_values(
+                &json!({"server": {"id": 2, "members": members, "service": {"type": kind}}}),
+            )
         };
-        assert_eq!(values("LoadBalancer", "b:7400"), json!({"localServer": "b:7400"}));
+        assert_eq!(
+            values("LoadBalancer", "b:7400"),
+            json!({"localServer": "b:7400"})
+        );
         assert_eq!(values("LoadBalancer", "pending.invalid:7400"), Value::Null);
         assert_eq!(values("NodePort", "b:30400"), Value::Null);
     }

@@ -60,9 +60,18 @@ pub(crate) struct TargetCluster<'a> {
 }
 
 /// The releases of the agent and of the server.
-pub(crate) async fn releases(helm: &Helm, cluster: &Cluster) -> Result<(Release, Release), Failure> {
-    let (agent, server) = (format!("deployment/{AGENT}"), format!("statefulset/{SERVER}"));
-    tokio::try_join!(helm.release(cluster, &agent, "isthmus"), helm.release(cluster, &server, SERVER))
+pub(crate) async fn releases(
+    helm: &Helm,
+    cluster: &Cluster,
+) -> Result<(Release, Release), Failure> {
+    let (agent, server) = (
+        format!("deployment/{AGENT}"),
+        format!("statefulset/{SERVER}"),
+    );
+    tokio::try_join!(
+        helm.release(cluster, &agent, "isthmus"),
+        helm.release(cluster, &server, SERVER)
+    )
 }
 
 impl<'a> TargetCluster<'a> {
@@ -74,30 +83,53 @@ impl<'a> TargetCluster<'a> {
         flags: &[Option<Value>],
     ) -> Result<Self, Failure> {
         let (progress, saved) = (Progress::new(arguments.chart.timeout), home.load()?);
-        let cluster = saved.open(arguments.context.as_deref(), arguments.system_namespace.as_deref()).await?;
+        let cluster = saved
+            .open(
+                arguments.context.as_deref(),
+                arguments.system_namespace.as_deref(),
+            )
+            .await?;
         progress.step(format_args!("checking {}", cluster.context));
-        let (helm, version) =
-            tokio::try_join!(Helm::new(), check_access(&cluster, &arguments.chart.skipped))?;
+        let (helm, version) = tokio::try_join!(
+            Helm::new(),
+            check_access(&cluster, &arguments.chart.skipped)
+        )?;
         let (given, facts, (agent, server)) = tokio::try_join!(
             helm.given_values(&arguments.chart),
             Facts::read(&cluster, &version),
             releases(&helm, &cluster)
         )?;
         let common = [
-            arguments.relay.then(|| json!({"connectivity": {"relay": true}})),
-            (!arguments.relays.is_empty()).then(|| json!({"connectivity": {"relays": arguments.relays}})),
+            arguments
+                .relay
+                .then(|| json!({"connectivity": {"relay": true}})),
+            (!arguments.relays.is_empty())
+                .then(|| json!({"connectivity": {"relays": arguments.relays}})),
         ];
-        let given = merged([&given].into_iter().chain(common.iter().chain(flags).flatten()));
-        let known =
-            saved.clusters.iter().find(|(_, saved)| saved.uid == facts.uid).map(|(name, _)| name.clone());
+        let given = merged(
+            [&given]
+                .into_iter()
+                .chain(common.iter().chain(flags).flatten()),
+        );
+        let known = saved
+            .clusters
+            .iter()
+            .find(|(_, saved)| saved.uid == facts.uid)
+            .map(|(name, _)| name.clone());
         let known = known.or_else(|| agent.values.text("/cluster").parse().ok());
         let name = choose_name(
-            arguments.cluster.clone().or_else(|| given.text("/cluster").parse().ok()),
+            arguments
+                .cluster
+                .clone()
+                .or_else(|| given.text("/cluster").parse().ok()),
             known,
             &cluster.context,
         )?;
         let platform = Platform::detect(&facts.objects, &arguments.platform);
-        progress.step(format_args!("platform of {name}: {}", platform.names().join(", ")));
+        progress.step(format_args!(
+            "platform of {name}: {}",
+            platform.names().join(", ")
+        ));
         let (with_server, exposure) = (adds_server || server.version.is_some(), Exposure::Internal);
         let mut target = Self {
             arguments,
@@ -116,30 +148,57 @@ impl<'a> TargetCluster<'a> {
             exposure,
         };
         let has_gateways = target.all_values().is_true("/gateway/enabled");
-        let names = [with_server.then_some(SERVER), has_gateways.then_some(GATEWAY)];
-        let services: Vec<_> = names.into_iter().flatten().map(|name| target.service(name)).collect();
-        target.exposure =
-            balancers::choose(&services, arguments.chart.load_balancer, &target.cluster.context)?;
+        let names = [
+            with_server.then_some(SERVER),
+            has_gateways.then_some(GATEWAY),
+        ];
+        let services: Vec<_> = names
+            .into_iter()
+            .flatten()
+            .map(|name| target.service(name))
+            .collect();
+        target.exposure = balancers::choose(
+            &services,
+            arguments.chart.load_balancer,
+            &target.cluster.context,
+        )?;
         Ok(target)
     }
 
     fn service(&self, name: &'static str) -> Service<'_> {
-        let release = if name == SERVER { &self.server } else { &self.agent };
+        let release = if name == SERVER {
+            &self.server
+        } else {
+            &self.agent
+        };
         Service::new(name, &self.facts, &self.platform, release, &self.given)
     }
 
     /// The values of a release: those that suit the cluster, those of the first cluster, its own, and the command line.
     fn values(&self, release: &Release) -> Value {
-        let suggested = applicable(&merged([&self.facts.values(), &self.platform.values()]), release);
+        let suggested = applicable(
+            &merged([&self.facts.values(), &self.platform.values()]),
+            release,
+        );
         let service = |name| json!({"service": self.service(name).values(self.arguments.chart.load_balancer, self.exposure)});
         let services = json!({"server": service(SERVER), "gateway": service(GATEWAY)});
-        merged([&suggested, &services, &self.saved.values, &release.values, &self.given])
+        merged([
+            &suggested,
+            &services,
+            &self.saved.values,
+            &release.values,
+            &self.given,
+        ])
     }
 
     /// `servers` are used if the values name none.
     pub(crate) fn agent_values(&self, clusterset: &TrustDomain, servers: &[String]) -> Value {
         let own = json!({"cluster": self.name, "clusterset": clusterset});
-        merged([&json!({"servers": servers}), &without(&self.values(&self.agent), &["server"]), &own])
+        merged([
+            &json!({"servers": servers}),
+            &without(&self.values(&self.agent), &["server"]),
+            &own,
+        ])
     }
 
     pub(crate) fn server_values(&self, clusterset: &TrustDomain) -> Value {
@@ -156,7 +215,10 @@ impl<'a> TargetCluster<'a> {
     }
 
     /// The Deployment of the agent. Fails if a value is invalid.
-    pub(crate) async fn agent_deployment(&self, clusterset: &TrustDomain) -> Result<Value, Failure> {
+    pub(crate) async fn agent_deployment(
+        &self,
+        clusterset: &TrustDomain,
+    ) -> Result<Value, Failure> {
         let server = json!({"server": self.values(&self.server).at("/server")});
         let values = merged([
             &self.agent_values(clusterset, &["unknown:1".to_owned()]),
@@ -164,7 +226,10 @@ impl<'a> TargetCluster<'a> {
             &json!({"server": {"enabled": false}}),
         ]);
         let objects = self.helm.render(&values, "templates/agent.yaml").await?;
-        Ok(of_kind(&objects, "Deployment").next().cloned().unwrap_or_default())
+        Ok(of_kind(&objects, "Deployment")
+            .next()
+            .cloned()
+            .unwrap_or_default())
     }
 
     pub(crate) async fn create_namespace(&self) -> Result<(), Failure> {

@@ -37,14 +37,33 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
     for path in &arguments.paths {
         add(path, &mut files)?;
     }
-    let semantics = if arguments.istio { Semantics::Istio } else { Semantics::Isthmus };
+    let semantics = if arguments.istio {
+        Semantics::Istio
+    } else {
+        Semantics::Isthmus
+    };
     let root = arguments.root_namespace.iter().cloned().collect();
-    let analysis = analyze(&files, MeshSettings { root, semantics, ..MeshSettings::default() });
+    let analysis = analyze(
+        &files,
+        MeshSettings {
+            root,
+            semantics,
+            ..MeshSettings::default()
+        },
+    );
     let mut findings = analysis.problems.clone();
     if arguments.live {
-        findings.extend(plain_text::fetch(&arguments.cluster).await?.refused_by(&analysis));
+        findings.extend(
+            plain_text::fetch(&arguments.cluster)
+                .await?
+                .refused_by(&analysis),
+        );
     }
-    let analysis = Analysis { files: files.len(), objects: analysis.objects, findings };
+    let analysis = Analysis {
+        files: files.len(),
+        objects: analysis.objects,
+        findings,
+    };
     if analysis.objects == 0 && analysis.findings.is_empty() {
         note("warning: the input has no resource for Isthmus");
     }
@@ -55,26 +74,39 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
     }
     match analysis.count(Severity::Error) {
         0 => Ok(()),
-        count => Err(Failure::new(Kind::Refused, counted(count, "error") + " found")),
+        count => Err(Failure::new(
+            Kind::Refused,
+            counted(count, "error") + " found",
+        )),
     }
 }
 
 /// Adds a file, or all manifests below a directory.
 pub(super) fn add(path: &Path, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), Failure> {
     let name = path.display().to_string();
-    let failed = |error: std::io::Error| Failure::new(Kind::Usage, format!("cannot read {name}: {error}"));
+    let failed =
+        |error: std::io::Error| Failure::new(Kind::Usage, format!("cannot read {name}: {error}"));
     if path == Path::new("-") {
         let mut bytes = Vec::new();
-        std::io::stdin().take(MAX_FILE_BYTES).read_to_end(&mut bytes).map_err(failed)?;
+        std::io::stdin()
+            .take(MAX_FILE_BYTES)
+            .read_to_end(&mut bytes)
+            .map_err(failed)?;
         files.push(("stdin".to_owned(), bytes));
         return Ok(());
     }
     let metadata = std::fs::metadata(path).map_err(failed)?;
     if metadata.is_dir() {
-        return manifests(path).map_err(failed)?.iter().try_for_each(|path| add(path, files));
+        return manifests(path)
+            .map_err(failed)?
+            .iter()
+            .try_for_each(|path| add(path, files));
     }
     if metadata.len() > MAX_FILE_BYTES {
-        return Err(Failure::new(Kind::Usage, format!("{name} has more than {MAX_FILE_BYTES} bytes")));
+        return Err(Failure::new(
+            Kind::Usage,
+            format!("{name} has more than {MAX_FILE_BYTES} bytes"),
+        ));
     }
     files.push((name.clone(), std::fs::read(path).map_err(failed)?));
     Ok(())
@@ -87,10 +119,16 @@ fn manifests(directory: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(directory)? {
         let (entry, path) = entry.map(|entry| (entry.file_type(), entry.path()))?;
-        let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+        let name = path
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .to_lowercase();
         // A link to a directory could lead back to this one.
         let is_directory = entry?.is_dir() && !(is_chart && name == "templates");
-        let is_manifest = [".yaml", ".yml", ".json"].iter().any(|extension| name.ends_with(extension));
+        let is_manifest = [".yaml", ".yml", ".json"]
+            .iter()
+            .any(|extension| name.ends_with(extension));
         if !name.starts_with('.') && (is_directory || is_manifest && path.is_file()) {
             found.push(path);
         }
@@ -101,13 +139,20 @@ fn manifests(directory: &Path) -> std::io::Result<Vec<PathBuf>> {
 
 impl Analysis {
     fn count(&self, severity: Severity) -> usize {
-        self.findings.iter().filter(|finding| finding.severity == severity).count()
+        self.findings
+            .iter()
+            .filter(|finding| finding.severity == severity)
+            .count()
     }
 
     /// The findings in the format of code scanning tools (SARIF 2.1.0).
     fn to_sarif(&self) -> Value {
         let result = |finding: &Problem| {
-            let field = finding.field.as_ref().map(|field| format!("{field}: ")).unwrap_or_default();
+            let field = finding
+                .field
+                .as_ref()
+                .map(|field| format!("{field}: "))
+                .unwrap_or_default();
             json!({
                 "ruleId": finding.reason.as_str(),
                 "level": if finding.severity == Severity::Error { "error" } else { "warning" },
@@ -133,7 +178,11 @@ impl Report for Analysis {
     fn to_text(&self) -> String {
         let mut text = String::new();
         for finding in &self.findings {
-            let severity = if finding.severity == Severity::Error { "error" } else { "warning" };
+            let severity = if finding.severity == Severity::Error {
+                "error"
+            } else {
+                "warning"
+            };
             // Writing to a String cannot fail.
             let _ = writeln!(text, "{severity}: {finding} [{}]", finding.reason.as_str());
         }
@@ -151,7 +200,11 @@ impl Report for Analysis {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+    #![allow(
+        clippy::unwrap_used,
+        clippy::indexing_slicing,
+        reason = "a test fails by panicking"
+    )]
 
     use super::*;
 
@@ -163,24 +216,38 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         };
-        let policy = "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: a}\n";
-        write("shop/mtls.YAML", &format!("{policy}spec: {{mtls: {{mode: STRCT}}}}\n"));
+        let policy =
+            "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: a}\n";
+        write(
+            "shop/mtls.YAML",
+            &format!("{policy}spec: {{mtls: {{mode: STRCT}}}}\n"),
+        );
         write("chart/Chart.yaml", "name: chart\n");
         write("chart/templates/a.yaml", "{{ if }}\n");
         write(".git/b.yaml", "{");
         let mut files = Vec::new();
         add(root.path(), &mut files).unwrap();
         assert_eq!(files.len(), 2);
-        let agent_manifests::analysis::Analysis { objects, problems: findings, .. } =
-            analyze(&files, MeshSettings::default());
-        let analysis = Analysis { files: files.len(), objects, findings };
+        let agent_manifests::analysis::Analysis {
+            objects,
+            problems: findings,
+            ..
+        } = analyze(&files, MeshSettings::default());
+        let analysis = Analysis {
+            files: files.len(),
+            objects,
+            findings,
+        };
         let text = analysis.to_text();
         assert!(
             text.starts_with("error: ")
                 && text.contains("shop/mtls.YAML:4:21: spec.mtls.mode: unknown variant `STRCT`"),
             "{text}"
         );
-        assert!(text.ends_with("2 files with 0 objects for Isthmus: 1 error, 0 warnings\n"), "{text}");
+        assert!(
+            text.ends_with("2 files with 0 objects for Isthmus: 1 error, 0 warnings\n"),
+            "{text}"
+        );
         let sarif = analysis.to_sarif();
         let region = &sarif["runs"][0]["results"][0]["locations"][0]["physicalLocation"]["region"];
         assert_eq!(region["startLine"], 4);

@@ -58,7 +58,9 @@ pub async fn fetch(client: &Client, after: u64, count: usize) -> Result<AuditLog
         Ok(())
     };
     client.stream(client.admin.audit(after, keep)).await?;
-    Ok(AuditLog { changes: last.into() })
+    Ok(AuditLog {
+        changes: last.into(),
+    })
 }
 
 /// Prints the changes after the number `after`, and then new ones until interrupted.
@@ -67,7 +69,9 @@ pub async fn follow(client: &Client, after: u64, format: Format) -> Result<(), F
         let entry = AuditEntry::from(record);
         let line = match format {
             Format::Table => entry.cells().join("  "),
-            Format::Json => serde_json::to_string(&entry).map_err(|e| Failure::from_io(e.into()))?,
+            Format::Json => {
+                serde_json::to_string(&entry).map_err(|e| Failure::from_io(e.into()))?
+            }
         };
         write(format!("{line}\n").as_bytes())
     };

@@ -68,20 +68,32 @@ pub struct Pair {
 /// Runs a subcommand.
 pub async fn run(command: AuthzCommand, output: Format) -> Result<(), Failure> {
     match command {
-        AuthzCommand::Check { from, address, tcp, to, port, request, cluster } => {
+        AuthzCommand::Check {
+            from,
+            address,
+            tcp,
+            to,
+            port,
+            request,
+            cluster,
+        } => {
             let client = [
                 ("client", Some(from)),
                 ("address", address.map(|address| address.to_string())),
                 ("tcp", tcp.then(String::new)),
             ];
-            let client = client.into_iter().filter_map(|(name, value)| Some((name, value?)));
+            let client = client
+                .into_iter()
+                .filter_map(|(name, value)| Some((name, value?)));
             let mut check = check(&cluster, client, &to, &request).await?;
             if let Some(port) = port {
                 check.ports.retain(|known| known.port == port);
             }
             if check.ports.is_empty() {
                 let cause = format!("no Service {to} with this TCP port in this cluster");
-                return Err(Failure::new(Kind::NotFound, cause).hint("list them: kubectl get services -A"));
+                return Err(
+                    Failure::new(Kind::NotFound, cause).hint("list them: kubectl get services -A")
+                );
             }
             print(&check, output)?;
             check.to_result()
@@ -90,7 +102,10 @@ pub async fn run(command: AuthzCommand, output: Format) -> Result<(), Failure> {
         AuthzCommand::Matrix { from, cluster } => {
             let clients = from.into_iter().map(|client| ("client", client));
             let query = explain_request::encode(clients, &RequestArgs::default())?;
-            print(&parse::<Matrix>(&page(&cluster, &format!("access?{query}")).await?)?, output)
+            print(
+                &parse::<Matrix>(&page(&cluster, &format!("access?{query}")).await?)?,
+                output,
+            )
         }
     }
 }
@@ -102,19 +117,29 @@ async fn check(
     request: &RequestArgs,
 ) -> Result<Check, Failure> {
     let query = explain_request::encode(client, request)?;
-    parse(&page(cluster, &format!("access/{}/{}?{query}", to.namespace, to.name)).await?)
+    parse(
+        &page(
+            cluster,
+            &format!("access/{}/{}?{query}", to.namespace, to.name),
+        )
+        .await?,
+    )
 }
 
 /// Requests a page that only agents with sidecars have.
 async fn page(cluster: &KubectlArgs, path: &str) -> Result<String, Failure> {
-    Agent::new(cluster).page(path).await.map_err(explain_missing_page)
+    Agent::new(cluster)
+        .page(path)
+        .await
+        .map_err(explain_missing_page)
 }
 
 pub(super) fn explain_missing_page(failure: Failure) -> Failure {
     match failure.kind() {
         Kind::NotFound if !failure.cause().contains("no agent runs") => {
             let cause = "the agent of the cluster has an older release, or no sidecars";
-            Failure::new(Kind::Refused, cause).hint("sidecars enforce policies: docs/tasks/sidecars.md")
+            Failure::new(Kind::Refused, cause)
+                .hint("sidecars enforce policies: docs/tasks/sidecars.md")
         }
         _ => failure,
     }
@@ -132,15 +157,29 @@ impl Check {
             return Ok(());
         }
         let client = self.client.as_deref().unwrap_or("clients without mTLS");
-        Err(Failure::new(Kind::Refused, format!("{} denies {client}", self.host)))
+        Err(Failure::new(
+            Kind::Refused,
+            format!("{} denies {client}", self.host),
+        ))
     }
 }
 
 impl Report for Check {
     fn to_text(&self) -> String {
         let mut table = Table::new(&["PORT", "RESULT", "REASON", "ENFORCED BY", "PODS"]);
-        for Port { port, protocol, decisions } in &self.ports {
-            for Decision { verdict, reason, enforced_by, pods } in decisions {
+        for Port {
+            port,
+            protocol,
+            decisions,
+        } in &self.ports
+        {
+            for Decision {
+                verdict,
+                reason,
+                enforced_by,
+                pods,
+            } in decisions
+            {
                 let enforced_by = enforced_by.clone().unwrap_or_else(|| "nothing".to_owned());
                 table.row([
                     format!("{port}, {protocol}"),
@@ -152,19 +191,41 @@ impl Report for Check {
             }
         }
         let client = self.client.as_deref().unwrap_or("a client without mTLS");
-        format!("Traffic from {client} to {}:\n\n{}", self.host, table.to_text())
+        format!(
+            "Traffic from {client} to {}:\n\n{}",
+            self.host,
+            table.to_text()
+        )
     }
 }
 
 impl Report for Matrix {
     fn to_text(&self) -> String {
         let mut services: BTreeMap<&str, BTreeMap<&str, Vec<&str>>> = BTreeMap::new();
-        for Pair { service, client, decisions } in &self.0 {
-            let has = |verdict: &&str| decisions.iter().any(|decision| decision.verdict == *verdict);
-            let verdict =
-                ["refused", "depends"].into_iter().find(|verdict| has(verdict)).unwrap_or("allowed");
-            let client = client.as_deref().map_or(NONE, |id| id.strip_prefix("spiffe://").unwrap_or(id));
-            services.entry(service).or_default().entry(verdict).or_default().push(client);
+        for Pair {
+            service,
+            client,
+            decisions,
+        } in &self.0
+        {
+            let has = |verdict: &&str| {
+                decisions
+                    .iter()
+                    .any(|decision| decision.verdict == *verdict)
+            };
+            let verdict = ["refused", "depends"]
+                .into_iter()
+                .find(|verdict| has(verdict))
+                .unwrap_or("allowed");
+            let client = client
+                .as_deref()
+                .map_or(NONE, |id| id.strip_prefix("spiffe://").unwrap_or(id));
+            services
+                .entry(service)
+                .or_default()
+                .entry(verdict)
+                .or_default()
+                .push(client);
         }
         let mut table = Table::new(&["SERVICE", "ALLOWED", "DEPENDS ON THE REQUEST", "REFUSED"]);
         for (service, clients) in services {
@@ -173,7 +234,12 @@ impl Report for Matrix {
                 Some(some) => some.join(", "),
                 None => "-".to_owned(),
             };
-            table.row([service.to_owned(), of("allowed"), of("depends"), of("refused")]);
+            table.row([
+                service.to_owned(),
+                of("allowed"),
+                of("depends"),
+                of("refused"),
+            ]);
         }
         table.to_text()
     }

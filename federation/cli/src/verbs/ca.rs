@@ -53,7 +53,11 @@ pub struct WrittenCa {
 
 impl WrittenCa {
     fn new(ca: &DomainCa, files: Vec<PathBuf>) -> Self {
-        Self { trust_domain: ca.domain().to_string(), ca_sha256: ca.fingerprint_hex(), files }
+        Self {
+            trust_domain: ca.domain().to_string(),
+            ca_sha256: ca.fingerprint_hex(),
+            files,
+        }
     }
 }
 
@@ -73,10 +77,18 @@ impl Report for WrittenCa {
 /// Runs a subcommand.
 pub fn run(command: CaCommand, output: Format) -> Result<(), Failure> {
     match command {
-        CaCommand::Init { clusterset, key, write } => {
-            print(&init(&clusterset, write.dir(), write.days, key)?, output)
-        }
-        CaCommand::Issue { ca, owner, key, secret, write } => {
+        CaCommand::Init {
+            clusterset,
+            key,
+            write,
+        } => print(&init(&clusterset, write.dir(), write.days, key)?, output),
+        CaCommand::Issue {
+            ca,
+            owner,
+            key,
+            secret,
+            write,
+        } => {
             warn_of_other_clusterset(&ca, &owner);
             let options = issue::Options {
                 domain: &trust_domain(owner)?,
@@ -86,59 +98,116 @@ pub fn run(command: CaCommand, output: Format) -> Result<(), Failure> {
             };
             print(&issue(&ca, &options, write.dir())?, output)
         }
-        CaCommand::Sign { request, ca, owner, days } => {
-            write(sign::sign(&ca, &trust_domain(owner)?, &request, days)?.as_bytes())
-        }
-        CaCommand::Admin { clusterset, ca, name, out, days, force } => {
-            print(&admin(&clusterset, &ca, &name, OutputDir { path: &out, overwrite: force }, days)?, output)
-        }
+        CaCommand::Sign {
+            request,
+            ca,
+            owner,
+            days,
+        } => write(sign::sign(&ca, &trust_domain(owner)?, &request, days)?.as_bytes()),
+        CaCommand::Admin {
+            clusterset,
+            ca,
+            name,
+            out,
+            days,
+            force,
+        } => print(
+            &admin(
+                &clusterset,
+                &ca,
+                &name,
+                OutputDir {
+                    path: &out,
+                    overwrite: force,
+                },
+                days,
+            )?,
+            output,
+        ),
         CaCommand::Inspect { paths } => {
             let report = inspect(&paths)?;
             print(&report, output)?;
             report.to_result()
         }
-        CaCommand::Bundle { from, trust_domain, to, sequence, refresh_hint } => {
-            let options = bundle::Options { format: to, sequence, refresh_hint };
+        CaCommand::Bundle {
+            from,
+            trust_domain,
+            to,
+            sequence,
+            refresh_hint,
+        } => {
+            let options = bundle::Options {
+                format: to,
+                sequence,
+                refresh_hint,
+            };
             write(bundle::convert(&trust_domain, &from, options)?.as_bytes())
         }
-        CaCommand::Verify { chain, trust_domain, bundle } => {
-            print(&verify(&chain, &trust_domain, &bundle)?, output)
-        }
+        CaCommand::Verify {
+            chain,
+            trust_domain,
+            bundle,
+        } => print(&verify(&chain, &trust_domain, &bundle)?, output),
     }
 }
 
 fn trust_domain(owner: CaOwnerArgs) -> Result<TrustDomain, Failure> {
-    let CaOwnerArgs { cluster, clusterset, trust_domain } = owner;
-    trust_domain.map_or_else(|| TrustDomain::of_cluster(&cluster, &clusterset), Ok).map_err(|error| {
-        Failure::new(Kind::Usage, format!("{cluster}.{clusterset} is not a valid trust domain: {error}"))
+    let CaOwnerArgs {
+        cluster,
+        clusterset,
+        trust_domain,
+    } = owner;
+    trust_domain
+        .map_or_else(|| TrustDomain::of_cluster(&cluster, &clusterset), Ok)
+        .map_err(|error| {
+            Failure::new(
+                Kind::Usage,
+                format!("{cluster}.{clusterset} is not a valid trust domain: {error}"),
+            )
             .hint("choose the trust domain with --trust-domain")
-    })
+        })
 }
 
 /// Warns if the directory of `ca init` belongs to another clusterset. A shared root may sign for both.
 fn warn_of_other_clusterset(ca: &Path, owner: &CaOwnerArgs) {
-    let found = read(&ca.join("ca.pem")).ok().and_then(|text| domain_in_pem(&text).ok()?);
-    if let Some(found) = found.filter(|found| owner.trust_domain.is_none() && *found != owner.clusterset) {
+    let found = read(&ca.join("ca.pem"))
+        .ok()
+        .and_then(|text| domain_in_pem(&text).ok()?);
+    if let Some(found) =
+        found.filter(|found| owner.trust_domain.is_none() && *found != owner.clusterset)
+    {
         let (ca, asked) = (ca.display(), &owner.clusterset);
-        note(format_args!("warning: {ca} belongs to clusterset {found}, and --clusterset is {asked}"));
+        note(format_args!(
+            "warning: {ca} belongs to clusterset {found}, and --clusterset is {asked}"
+        ));
     }
 }
 
 fn lifetime(days: u64) -> Lifetime {
-    Lifetime::starting_at(SystemTime::now(), Duration::from_secs(days.saturating_mul(DAY_SECONDS)))
+    Lifetime::starting_at(
+        SystemTime::now(),
+        Duration::from_secs(days.saturating_mul(DAY_SECONDS)),
+    )
 }
 
 /// Reads a PEM, DER or other text file of at most [`MAX_FILE_BYTES`]; `-` is standard input.
 pub(crate) fn read(path: &Path) -> Result<Zeroizing<String>, Failure> {
-    let failed =
-        |cause: String| Failure::new(Kind::Usage, format!("cannot read {}: {cause}", path.display()));
+    let failed = |cause: String| {
+        Failure::new(
+            Kind::Usage,
+            format!("cannot read {}: {cause}", path.display()),
+        )
+    };
     let source: Box<dyn Read> = if path == Path::new("-") {
         Box::new(std::io::stdin())
     } else {
         Box::new(std::fs::File::open(path).map_err(|error| failed(error.to_string()))?)
     };
     let mut bytes = Vec::new();
-    source.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes).map_err(|error| failed(error.to_string()))?;
+    source
+        .take(MAX_FILE_BYTES + 1)
+        .read_to_end(&mut bytes)
+        .map_err(|error| failed(error.to_string()))?;
     if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(failed(format!("it is larger than {MAX_FILE_BYTES} bytes")));
     }
@@ -159,7 +228,8 @@ fn ca_failure(error: &TrustError) -> Failure {
 /// # Errors
 /// When the type is not supported.
 pub fn parse_key_kind(text: &str) -> Result<KeyKind, String> {
-    text.parse().map_err(|error: InvalidKeyKind| error.to_string())
+    text.parse()
+        .map_err(|error: InvalidKeyKind| error.to_string())
 }
 
 #[cfg(test)]

@@ -56,30 +56,55 @@ pub struct Check {
 pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> {
     let mut check = wait_for_health(client, options).await?;
     // The catalog may be unavailable during a critical problem.
-    if !options.critical_only && check.problems.iter().all(|finding| finding.severity != Severity::Critical) {
+    if !options.critical_only
+        && check
+            .problems
+            .iter()
+            .all(|finding| finding.severity != Severity::Critical)
+    {
         let view = client.catalog(None).await?.view;
         check.unreachable_headless = unreachable_headless(&view);
         // Servers of earlier releases do not list tokens.
-        let tokens = client.admin.tokens().await.map(|listed| listed.tokens).unwrap_or_default();
+        let tokens = client
+            .admin
+            .tokens()
+            .await
+            .map(|listed| listed.tokens)
+            .unwrap_or_default();
         let has_joined = |cluster: &String| view.clusters.keys().any(|id| id.as_str() == cluster);
-        check.not_joined =
-            tokens.into_iter().map(|token| token.cluster).filter(|it| !has_joined(it)).collect();
+        check.not_joined = tokens
+            .into_iter()
+            .map(|token| token.cluster)
+            .filter(|it| !has_joined(it))
+            .collect();
     }
     Ok(check)
 }
 
 fn unreachable_headless(view: &FederationView) -> BTreeSet<String> {
     let is_unreachable = |export: &&Arc<Export>| {
-        let network = view.clusters.get(&export.cluster).map(|cluster| &cluster.network);
+        let network = view
+            .clusters
+            .get(&export.cluster)
+            .map(|cluster| &cluster.network);
         // Clusters on one machine share their loopback addresses.
-        export.endpoints.iter().any(|it| it.ready && it.vip_service.is_none() && !it.address.is_loopback())
+        export
+            .endpoints
+            .iter()
+            .any(|it| it.ready && it.vip_service.is_none() && !it.address.is_loopback())
             && view
                 .clusters
                 .values()
                 .any(|client| export.visible_to(&client.id) && Some(&client.network) != network)
     };
-    let exports = view.exports.values().flat_map(|exporters| exporters.values());
-    exports.filter(is_unreachable).map(|export| export.service.to_string()).collect()
+    let exports = view
+        .exports
+        .values()
+        .flat_map(|exporters| exporters.values());
+    exports
+        .filter(is_unreachable)
+        .map(|export| export.service.to_string())
+        .collect()
 }
 
 async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Failure> {
@@ -87,9 +112,17 @@ async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Fai
     let mut last_note = String::new();
     loop {
         let result = status::fetch(client).await.map(|status| {
-            let voters = status.servers.iter().filter(|server| server.role != "learner").count();
-            let too_few_servers = Some(voters).filter(|voters| *voters < 3 && !options.critical_only);
-            Check { too_few_servers, ..Check::new(status.problems, options) }
+            let voters = status
+                .servers
+                .iter()
+                .filter(|server| server.role != "learner")
+                .count();
+            let too_few_servers =
+                Some(voters).filter(|voters| *voters < 3 && !options.critical_only);
+            Check {
+                too_few_servers,
+                ..Check::new(status.problems, options)
+            }
         });
         let remains = deadline.is_some_and(|deadline| Instant::now() < deadline);
         let waits_for = match &result {
@@ -97,7 +130,11 @@ async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Fai
             Err(failure) if failure.kind() != Kind::Unreachable => return result,
             Err(failure) => failure.cause().to_owned(),
             Ok(Check { healthy: true, .. }) => return result,
-            Ok(check) => check.problems.first().map(|finding| finding.text.clone()).unwrap_or_default(),
+            Ok(check) => check
+                .problems
+                .first()
+                .map(|finding| finding.text.clone())
+                .unwrap_or_default(),
         };
         if !remains {
             return result;
@@ -114,7 +151,11 @@ impl Check {
     /// Creates the result from the problems that `status` reports.
     pub fn new(mut problems: Vec<Finding>, options: Options) -> Self {
         problems.retain(|finding| !options.critical_only || finding.severity == Severity::Critical);
-        Self { healthy: problems.is_empty(), problems, ..Self::default() }
+        Self {
+            healthy: problems.is_empty(),
+            problems,
+            ..Self::default()
+        }
     }
 
     /// Adds the result of `--connectivity`.
@@ -125,10 +166,16 @@ impl Check {
 
     /// Returns a failure if there are problems.
     pub fn to_result(&self) -> Result<(), Failure> {
-        let failed = self.experiments.iter().filter(|it| it.verdict.outcome == Outcome::Failed);
+        let failed = self
+            .experiments
+            .iter()
+            .filter(|it| it.verdict.outcome == Outcome::Failed);
         match self.problems.len() + failed.count() {
             0 => Ok(()),
-            count => Err(Failure::new(Kind::Refused, counted(count, "problem") + " found")),
+            count => Err(Failure::new(
+                Kind::Refused,
+                counted(count, "problem") + " found",
+            )),
         }
     }
 }
@@ -183,9 +230,22 @@ mod tests {
                 vip_service: vip_service.map(testing::parse),
                 ..testing::endpoint("10.1.0.1")
             }];
-            view.upsert(Item::Export(Export { endpoints, ..testing::export("west", "demo/db") }.into()));
+            view.upsert(Item::Export(
+                Export {
+                    endpoints,
+                    ..testing::export("west", "demo/db")
+                }
+                .into(),
+            ));
             unreachable_headless(&view).len()
         };
-        assert_eq!([count("east", None), count("west", None), count("east", Some("pod-db-0"))], [1, 0, 0]);
+        assert_eq!(
+            [
+                count("east", None),
+                count("west", None),
+                count("east", Some("pod-db-0"))
+            ],
+            [1, 0, 0]
+        );
     }
 }

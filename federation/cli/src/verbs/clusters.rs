@@ -85,9 +85,17 @@ pub async fn fetch(client: &Client) -> Result<ClusterList, Failure> {
 
 /// Removes a cluster and everything that it published.
 pub async fn remove(client: &Client, cluster: &ClusterId) -> Result<Removed, Failure> {
-    let request = RemoveClusterRequest { cluster: cluster.to_string() };
-    let revision = client.call(client.admin.remove_cluster(&request)).await?.revision;
-    Ok(Removed { cluster: request.cluster, revision })
+    let request = RemoveClusterRequest {
+        cluster: cluster.to_string(),
+    };
+    let revision = client
+        .call(client.admin.remove_cluster(&request))
+        .await?
+        .revision;
+    Ok(Removed {
+        cluster: request.cluster,
+        revision,
+    })
 }
 
 /// Creates the report from the whole catalog.
@@ -107,23 +115,49 @@ pub fn report(catalog: &CatalogView) -> ClusterList {
             region: cluster.region.as_ref().map(ToString::to_string),
             zone: cluster.zone.as_ref().map(ToString::to_string),
             trust_domain: cluster.trust_domain.to_string(),
-            authorities: view.bundles.get(&cluster.trust_domain).map_or(0, |bundle| bundle.authorities.len()),
-            gateways: cluster.gateways.iter().map(|gateway| gateway.address).collect(),
-            gateway_hosts: cluster.named_gateways.iter().map(ToString::to_string).collect(),
-            private_gateways: cluster.private_gateways().iter().map(|gateway| gateway.address).collect(),
+            authorities: view
+                .bundles
+                .get(&cluster.trust_domain)
+                .map_or(0, |bundle| bundle.authorities.len()),
+            gateways: cluster
+                .gateways
+                .iter()
+                .map(|gateway| gateway.address)
+                .collect(),
+            gateway_hosts: cluster
+                .named_gateways
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            private_gateways: cluster
+                .private_gateways()
+                .iter()
+                .map(|gateway| gateway.address)
+                .collect(),
             no_inbound: cluster.has_no_inbound(),
             relay: cluster.is_relay(),
             relays: cluster.named_relays().map(ToString::to_string).collect(),
-            gateway_traffic: cluster.gateway_traffic.iter().map(|(at, part)| (*at, part.get())).collect(),
+            gateway_traffic: cluster
+                .gateway_traffic
+                .iter()
+                .map(|(at, part)| (*at, part.get()))
+                .collect(),
             partial_traffic: cluster
                 .partial_traffic
                 .iter()
                 .map(|(scope, part)| (scope.to_string(), part.get()))
                 .collect(),
-            exports: view.exports.values().filter(|exporters| exporters.contains_key(&cluster.id)).count(),
+            exports: view
+                .exports
+                .values()
+                .filter(|exporters| exporters.contains_key(&cluster.id))
+                .count(),
         }
     };
-    ClusterList { revision: view.revision.0, clusters: view.clusters.values().map(row).collect() }
+    ClusterList {
+        revision: view.revision.0,
+        clusters: view.clusters.values().map(row).collect(),
+    }
 }
 
 impl ClusterRow {
@@ -145,7 +179,11 @@ impl ClusterRow {
 
     /// Empty for a cluster with only public addresses and no relays.
     fn connectivity_text(&self) -> String {
-        let private: Vec<String> = self.private_gateways.iter().map(|it| self.gateway_text(it)).collect();
+        let private: Vec<String> = self
+            .private_gateways
+            .iter()
+            .map(|it| self.gateway_text(it))
+            .collect();
         let parts = [
             self.no_inbound.then(|| "no inbound address".to_owned()),
             self.relay.then(|| "relay".to_owned()),
@@ -173,7 +211,10 @@ impl Report for ClusterList {
             "GATEWAYS",
             "EXPORTS",
         ];
-        let has_connectivity = self.clusters.iter().any(|row| !row.connectivity_text().is_empty());
+        let has_connectivity = self
+            .clusters
+            .iter()
+            .any(|row| !row.connectivity_text().is_empty());
         headings.extend(has_connectivity.then_some("CONNECTIVITY"));
         let mut table = Table::new(&headings);
         for row in &self.clusters {
@@ -181,16 +222,29 @@ impl Report for ClusterList {
             let addresses = row.gateways.iter().map(|gateway| row.gateway_text(gateway));
             let cells = [
                 row.id.clone(),
-                if row.alive { format!("valid for {lease}") } else { format!("expired {lease} ago") },
+                if row.alive {
+                    format!("valid for {lease}")
+                } else {
+                    format!("expired {lease} ago")
+                },
                 row.traffic_text(),
                 row.region.clone().unwrap_or_default(),
                 row.zone.clone().unwrap_or_default(),
                 row.trust_domain.clone(),
                 row.authorities.to_string(),
-                row.gateway_hosts.iter().cloned().chain(addresses).collect::<Vec<_>>().join(","),
+                row.gateway_hosts
+                    .iter()
+                    .cloned()
+                    .chain(addresses)
+                    .collect::<Vec<_>>()
+                    .join(","),
                 row.exports.to_string(),
             ];
-            table.row(cells.into_iter().chain(has_connectivity.then(|| row.connectivity_text())));
+            table.row(
+                cells
+                    .into_iter()
+                    .chain(has_connectivity.then(|| row.connectivity_text())),
+            );
         }
         table.to_text()
     }

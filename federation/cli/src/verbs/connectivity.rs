@@ -79,7 +79,9 @@ pub(super) async fn run(
     skipped: &[Check],
     progress: &Progress,
 ) -> Result<Results, Failure> {
-    with_probes(connection, clusters, skipped, progress).await.map(Results::before_manual_steps)
+    with_probes(connection, clusters, skipped, progress)
+        .await
+        .map(Results::before_manual_steps)
 }
 
 /// Runs all experiments in these clusters, and removes their pods.
@@ -93,7 +95,13 @@ async fn with_probes(
     let work = async {
         let sites = try_join_all(probes.iter().map(|probe| Site::read(probe, skipped))).await?;
         progress.step("starting a probe in each cluster");
-        try_join_all(sites.iter().filter(|site| site.needs_probe()).map(|site| site.start(progress))).await?;
+        try_join_all(
+            sites
+                .iter()
+                .filter(|site| site.needs_probe())
+                .map(|site| site.start(progress)),
+        )
+        .await?;
         experiment(connection, &sites, &sites, progress).await
     };
     probes::removing(&probes.iter().collect::<Vec<_>>(), work).await
@@ -112,7 +120,13 @@ pub(super) async fn test(
     progress: &Progress,
 ) -> Result<Results, Failure> {
     let sites = try_join_all(probes.iter().map(|(_, probe)| Site::read(probe, skipped))).await?;
-    let results = experiment(connection, &sites, sites.get(..1).unwrap_or_default(), progress).await?;
+    let results = experiment(
+        connection,
+        &sites,
+        sites.get(..1).unwrap_or_default(),
+        progress,
+    )
+    .await?;
     Ok(results.before_manual_steps())
 }
 
@@ -126,14 +140,23 @@ async fn experiment(
     progress.step(format_args!("sending requests in {}", abbreviate(&names)));
     let read_catalog = async || {
         let client = Client::connect(connection).await?;
-        Ok(CatalogView { throughput: client.throughput(None).await, ..client.catalog(None).await? })
+        Ok(CatalogView {
+            throughput: client.throughput(None).await,
+            ..client.catalog(None).await?
+        })
     };
     let between = async {
         let catalog = progress.retry(read_catalog).await?;
-        let sent =
-            try_join_all(sites.iter().map(|from| paths::send(from, sites, &catalog, progress))).await?;
+        let sent = try_join_all(
+            sites
+                .iter()
+                .map(|from| paths::send(from, sites, &catalog, progress)),
+        )
+        .await?;
         let catalog = progress.retry(read_catalog).await?;
-        Ok(Vec::from_iter(sent.into_iter().map(|sent| sent.into_results(&catalog))))
+        Ok(Vec::from_iter(
+            sent.into_iter().map(|sent| sent.into_results(&catalog)),
+        ))
     };
     let within = try_join_all(with_mesh.iter().map(|site| mesh::test(site, progress)));
     let (between, within) = tokio::try_join!(between, within)?;
@@ -150,14 +173,21 @@ async fn experiment(
 impl Results {
     /// A step that needs the installation, such as the address of its DNS Service, does not fail that installation.
     fn before_manual_steps(mut self) -> Self {
-        for experiment in self.experiments.iter_mut().filter(|it| it.verdict.needs_manual_step) {
+        for experiment in self
+            .experiments
+            .iter_mut()
+            .filter(|it| it.verdict.needs_manual_step)
+        {
             experiment.verdict.outcome = Outcome::Inconclusive;
         }
         self
     }
 
     pub(super) fn failures(&self) -> Vec<Failure> {
-        let failed = self.experiments.iter().filter(|it| it.verdict.outcome == Outcome::Failed);
+        let failed = self
+            .experiments
+            .iter()
+            .filter(|it| it.verdict.outcome == Outcome::Failed);
         let failure = |Experiment { check, verdict, .. }: &Experiment| {
             Some(check.failed(problem(verdict.problem.clone()?, verdict.next.clone()?)))
         };
@@ -177,10 +207,23 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
             Some(_) => "failed".to_owned(),
             None => attempt.micros.map(format_micros).unwrap_or_default(),
         };
-        let headings =
-            ["FROM", "TO", "PATH", "RTT", "SENT/S", "RECEIVED/S", "DNS", "TCP", "UDP", "MTLS IDENTITY"];
+        let headings = [
+            "FROM",
+            "TO",
+            "PATH",
+            "RTT",
+            "SENT/S",
+            "RECEIVED/S",
+            "DNS",
+            "TCP",
+            "UDP",
+            "MTLS IDENTITY",
+        ];
         let mut table = Table::new(&headings);
-        for row @ Path { from, to, calls, .. } in paths {
+        for row @ Path {
+            from, to, calls, ..
+        } in paths
+        {
             let [dns, tcp, udp] = [&calls.dns, &calls.tcp, &calls.udp].map(cell);
             let path = row.path.clone().unwrap_or_else(|| "none".to_owned());
             let round_trip = row.round_trip_micros.map(format_micros).unwrap_or_default();
@@ -211,17 +254,36 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
                 names.dedup();
                 names.join(", ")
             };
-            let cells =
-                [Outcome::Passed, Outcome::Failed, Outcome::Inconclusive, Outcome::Skipped].map(names);
-            table.row(of_cluster.iter().take(1).map(|it| it.cluster.to_string()).chain(cells));
+            let cells = [
+                Outcome::Passed,
+                Outcome::Failed,
+                Outcome::Inconclusive,
+                Outcome::Skipped,
+            ]
+            .map(names);
+            table.row(
+                of_cluster
+                    .iter()
+                    .take(1)
+                    .map(|it| it.cluster.to_string())
+                    .chain(cells),
+            );
         }
         text += &(table.to_text() + "\n");
     }
-    let problems = experiments.iter().filter_map(|Experiment { check, verdict, .. }| {
-        let start = if verdict.outcome == Outcome::Failed { "  " } else { "Note: " };
-        let (problem, next) = (verdict.problem.as_ref()?, verdict.next.as_ref()?);
-        Some(format!("{start}{problem} (check {check})\n    next: {next}\n"))
-    });
+    let problems = experiments
+        .iter()
+        .filter_map(|Experiment { check, verdict, .. }| {
+            let start = if verdict.outcome == Outcome::Failed {
+                "  "
+            } else {
+                "Note: "
+            };
+            let (problem, next) = (verdict.problem.as_ref()?, verdict.next.as_ref()?);
+            Some(format!(
+                "{start}{problem} (check {check})\n    next: {next}\n"
+            ))
+        });
     text + &problems.collect::<String>()
 }
 
@@ -246,9 +308,22 @@ mod tests {
             problem: None,
             next: None,
         };
-        let text = describe(&[Path { path: None, round_trip_micros: None, ..relayed.clone() }, relayed], &[]);
+        let text = describe(
+            &[
+                Path {
+                    path: None,
+                    round_trip_micros: None,
+                    ..relayed.clone()
+                },
+                relayed,
+            ],
+            &[],
+        );
         assert!(text.contains("shop  none         -      12 kB"), "{text}");
-        assert!(text.contains("shop  relay south  82 ms  12 kB   300 B"), "{text}");
+        assert!(
+            text.contains("shop  relay south  82 ms  12 kB   300 B"),
+            "{text}"
+        );
     }
 
     #[test]
@@ -256,15 +331,37 @@ mod tests {
         let results = |is_managed| {
             let mut request = Request::default();
             request.calls.dns.error = Some("no such name".to_owned());
-            let verdict = verdicts::dns(&request, &ForwardedZone { is_managed, ..ForwardedZone::default() });
-            let experiment = Experiment { cluster: testing::parse("east"), check: Check::Dns, verdict };
-            Results { connectivity: Vec::new(), experiments: vec![experiment] }
+            let verdict = verdicts::dns(
+                &request,
+                &ForwardedZone {
+                    is_managed,
+                    ..ForwardedZone::default()
+                },
+            );
+            let experiment = Experiment {
+                cluster: testing::parse("east"),
+                check: Check::Dns,
+                verdict,
+            };
+            Results {
+                connectivity: Vec::new(),
+                experiments: vec![experiment],
+            }
         };
-        assert!(results(false).failures()[0].to_string().contains("--skip-check dns"));
+        assert!(
+            results(false).failures()[0]
+                .to_string()
+                .contains("--skip-check dns")
+        );
         assert_eq!(results(true).before_manual_steps().failures().len(), 1);
         let installed = results(false).before_manual_steps();
-        assert!(installed.failures().is_empty() && installed.describe().contains("\nNote: pods in"));
+        assert!(
+            installed.failures().is_empty() && installed.describe().contains("\nNote: pods in")
+        );
         let json = &serde_json::json!(installed)["experiments"][0];
-        assert_eq!([&json["cluster"], &json["check"], &json["outcome"]], ["east", "dns", "inconclusive"]);
+        assert_eq!(
+            [&json["cluster"], &json["check"], &json["outcome"]],
+            ["east", "dns", "inconclusive"]
+        );
     }
 }

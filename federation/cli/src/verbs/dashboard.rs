@@ -63,17 +63,30 @@ async fn locate(connection: &ConnectionArgs) -> Result<Location, Failure> {
     let (address, response) = client.call(client.admin.open_dashboard()).await?;
     // With --servers and --identity, the command does not depend on the directory.
     let saved = Home::new(connection).load().unwrap_or_default();
-    let cluster =
-        saved.servers().into_iter().find(|(member, _)| member.api == address).map(|(_, it)| it.clone());
-    Ok(Location { address, response, cluster, tls: ClientConfig::clone(&client.tls) })
+    let cluster = saved
+        .servers()
+        .into_iter()
+        .find(|(member, _)| member.api == address)
+        .map(|(_, it)| it.clone());
+    Ok(Location {
+        address,
+        response,
+        cluster,
+        tls: ClientConfig::clone(&client.tls),
+    })
 }
 
 impl Location {
     async fn forward(&self) -> Result<ForwardedPort, Failure> {
-        let port = self.response.https_port.and_then(|port| u16::try_from(port).ok());
+        let port = self
+            .response
+            .https_port
+            .and_then(|port| u16::try_from(port).ok());
         let Some((cluster, port)) = self.cluster.as_ref().zip(port) else {
-            let cause =
-                format!("no port can be forwarded to the dashboard of the server at {}", self.address);
+            let cause = format!(
+                "no port can be forwarded to the dashboard of the server at {}",
+                self.address
+            );
             return Err(Failure::new(Kind::Unreachable, cause).hint("run the command again"));
         };
         cluster.forward(SERVER_POD, port).await
@@ -117,7 +130,9 @@ impl DashboardLink {
             None => format!(
                 "The link works on the host of server {} only. From another host, run ssh -L 7402:{} HOST and open http://localhost:7402/\n",
                 self.server,
-                self.url.trim_start_matches("http://").trim_end_matches("/dashboard/"),
+                self.url
+                    .trim_start_matches("http://")
+                    .trim_end_matches("/dashboard/"),
             ),
         }
     }
@@ -144,14 +159,25 @@ mod tests {
             loopback_address: loopback.to_owned(),
         };
         let url = |address: &str, response| {
-            DashboardLink::new(address, response).map(|link| link.url).map_err(drop)
+            DashboardLink::new(address, response)
+                .map(|link| link.url)
+                .map_err(drop)
         };
         let public = response(Some(7403), "127.0.0.1:7402");
         let expected = "https://s2.example:7403/dashboard/#link=s3";
-        assert_eq!(url("s2.example:7400", public.clone()), Ok(expected.to_owned()));
-        assert_eq!(url("[::1]:7400", public), Ok("https://[::1]:7403/dashboard/#link=s3".to_owned()));
+        assert_eq!(
+            url("s2.example:7400", public.clone()),
+            Ok(expected.to_owned())
+        );
+        assert_eq!(
+            url("[::1]:7400", public),
+            Ok("https://[::1]:7403/dashboard/#link=s3".to_owned())
+        );
         let local = Ok("http://127.0.0.1:7402/dashboard/".to_owned());
-        assert_eq!(url("s2.example:7400", response(None, "127.0.0.1:7402")), local);
+        assert_eq!(
+            url("s2.example:7400", response(None, "127.0.0.1:7402")),
+            local
+        );
         assert_eq!(url("s2.example:7400", response(None, "")), Err(()));
     }
 }

@@ -15,10 +15,18 @@ use crate::failure::Failure;
 use crate::output::print;
 
 /// Runs a subcommand.
-pub async fn run(connection: &ConnectionArgs, command: DnsCommand, output: Format) -> Result<(), Failure> {
+pub async fn run(
+    connection: &ConnectionArgs,
+    command: DnsCommand,
+    output: Format,
+) -> Result<(), Failure> {
     let connect = || Client::connect(connection);
     match command {
-        DnsCommand::Explain { name, from, record_type } => {
+        DnsCommand::Explain {
+            name,
+            from,
+            record_type,
+        } => {
             let report = fetch(&connect().await?, &name, &record_type, &from).await?;
             print(&report, output)?;
             report.to_result()
@@ -27,11 +35,22 @@ pub async fn run(connection: &ConnectionArgs, command: DnsCommand, output: Forma
             let grants = grant::grants(&grant)?;
             print(&grant::set(&connect().await?, host, grants).await?, output)
         }
-        DnsCommand::Revoke { host } => print(&grant::revoke(&connect().await?, host).await?, output),
-        DnsCommand::Hosts => print(&hosts::report(&connect().await?.catalog(None).await?), output),
-        DnsCommand::Delegation { zone, name_servers, contexts, system_namespace } => {
-            print(&delegation::fetch(zone, name_servers, &contexts, &system_namespace).await?, output)
+        DnsCommand::Revoke { host } => {
+            print(&grant::revoke(&connect().await?, host).await?, output)
         }
+        DnsCommand::Hosts => print(
+            &hosts::report(&connect().await?.catalog(None).await?),
+            output,
+        ),
+        DnsCommand::Delegation {
+            zone,
+            name_servers,
+            contexts,
+            system_namespace,
+        } => print(
+            &delegation::fetch(zone, name_servers, &contexts, &system_namespace).await?,
+            output,
+        ),
         DnsCommand::Check(arguments) => {
             let report = check::run(connection, &arguments).await;
             print(&report, output)?;

@@ -11,7 +11,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use federation_api::federation::{DrainRequest, StartDrainRequest};
-use federation_model::{Cluster, ClusterId, DrainOptions, DrainScope, FederationView, Gateway, Traffic};
+use federation_model::{
+    Cluster, ClusterId, DrainOptions, DrainScope, FederationView, Gateway, Traffic,
+};
 use tokio::time::{Instant, sleep};
 
 pub use self::preview::Preview;
@@ -44,7 +46,13 @@ pub async fn drain(client: &Client, arguments: &DrainArgs, format: Format) -> Re
     let (cluster, gateway) = resolve(client, &arguments.target).await?;
     let scope = arguments.scope.to_scope();
     let request = Request::new(cluster, Traffic::NONE, arguments.over);
-    let request = Request { gateway, scope, options, force: arguments.force, ..request };
+    let request = Request {
+        gateway,
+        scope,
+        options,
+        force: arguments.force,
+        ..request
+    };
     if !arguments.dry_run {
         return run(client, &request, arguments.detach, format).await;
     }
@@ -59,19 +67,36 @@ pub async fn drain(client: &Client, arguments: &DrainArgs, format: Format) -> Re
 }
 
 /// Runs `undrain`.
-pub async fn undrain(client: &Client, arguments: &UndrainArgs, format: Format) -> Result<(), Failure> {
+pub async fn undrain(
+    client: &Client,
+    arguments: &UndrainArgs,
+    format: Format,
+) -> Result<(), Failure> {
     let scope = arguments.scope.to_scope();
     if scope != DrainScope::Cluster {
         require_cluster(&arguments.target, "--service and --zone")?;
     }
     let (cluster, gateway) = resolve(client, &arguments.target).await?;
-    let request = Request { gateway, scope, ..Request::new(cluster, Traffic::ALL, arguments.over) };
+    let request = Request {
+        gateway,
+        scope,
+        ..Request::new(cluster, Traffic::ALL, arguments.over)
+    };
     run(client, &request, arguments.detach, format).await
 }
 
-async fn run(client: &Client, request: &Request, detach: bool, format: Format) -> Result<(), Failure> {
+async fn run(
+    client: &Client,
+    request: &Request,
+    detach: bool,
+    format: Format,
+) -> Result<(), Failure> {
     let revision = start(client, request).await?;
-    let until = if detach { Wait::Accepted } else { Wait::Settled };
+    let until = if detach {
+        Wait::Accepted
+    } else {
+        Wait::Settled
+    };
     print(&wait(client, request, revision, until).await?, format)
 }
 
@@ -83,14 +108,25 @@ pub fn options(arguments: &DrainArgs) -> Result<DrainOptions, Failure> {
         max_error_increase: arguments.abort_on_errors,
         close_after_ms: arguments.close_after.map(millis),
     };
-    if !options.is_default() || arguments.dry_run || arguments.scope.to_scope() != DrainScope::Cluster {
+    if !options.is_default()
+        || arguments.dry_run
+        || arguments.scope.to_scope() != DrainScope::Cluster
+    {
         let flags = "--service, --zone, --for, --abort-on-errors, --close-after and --dry-run";
         require_cluster(&arguments.target, flags)?;
     }
-    let needed = arguments.over.saturating_add(arguments.close_after.unwrap_or_default());
-    if arguments.expires_after.is_some_and(|seconds| seconds <= needed) {
-        return Err(Failure::new(Kind::Usage, "the drain would expire before it is complete")
-            .hint(format!("--for counts from the start of the drain; use more than {needed}s")));
+    let needed = arguments
+        .over
+        .saturating_add(arguments.close_after.unwrap_or_default());
+    if arguments
+        .expires_after
+        .is_some_and(|seconds| seconds <= needed)
+    {
+        return Err(
+            Failure::new(Kind::Usage, "the drain would expire before it is complete").hint(
+                format!("--for counts from the start of the drain; use more than {needed}s"),
+            ),
+        );
     }
     Ok(options)
 }
@@ -98,19 +134,25 @@ pub fn options(arguments: &DrainArgs) -> Result<DrainOptions, Failure> {
 fn require_cluster(target: &DrainTarget, flags: &str) -> Result<(), Failure> {
     match target {
         DrainTarget::Cluster(_) => Ok(()),
-        _ => Err(Failure::new(Kind::Usage, format!("{flags} do not apply to a gateway"))
-            .hint("name a cluster, or remove the option")),
+        _ => Err(
+            Failure::new(Kind::Usage, format!("{flags} do not apply to a gateway"))
+                .hint("name a cluster, or remove the option"),
+        ),
     }
 }
 
 /// Finds the cluster of a drain target, and the gateway if the target is one.
-async fn resolve(client: &Client, target: &DrainTarget) -> Result<(ClusterId, Option<SocketAddr>), Failure> {
+async fn resolve(
+    client: &Client,
+    target: &DrainTarget,
+) -> Result<(ClusterId, Option<SocketAddr>), Failure> {
     match target {
         DrainTarget::Cluster(cluster) => Ok((cluster.clone(), None)),
         DrainTarget::ClusterGateway(cluster, address) => Ok((cluster.clone(), Some(*address))),
-        DrainTarget::Gateway(address) => {
-            Ok((owner(&client.catalog(None).await?.view, *address)?, Some(*address)))
-        }
+        DrainTarget::Gateway(address) => Ok((
+            owner(&client.catalog(None).await?.view, *address)?,
+            Some(*address),
+        )),
     }
 }
 
@@ -120,16 +162,33 @@ async fn resolve(client: &Client, target: &DrainTarget) -> Result<(ClusterId, Op
 /// When no cluster has the address, or when it is a private one and several clusters have it.
 pub fn owner(view: &FederationView, address: SocketAddr) -> Result<ClusterId, Failure> {
     let is_at = |gateway: &Gateway| gateway.address == address;
-    let owners: Vec<&Cluster> = view.clusters.values().filter(|it| it.all_gateways().any(is_at)).collect();
+    let owners: Vec<&Cluster> = view
+        .clusters
+        .values()
+        .filter(|it| it.all_gateways().any(is_at))
+        .collect();
     match owners.as_slice() {
-        [] => Err(Failure::new(Kind::NotFound, format!("no cluster has a gateway at {address}"))
-            .hint("list gateways: isthmus clusters")),
-        [first, second, ..] if owners.iter().any(|it| it.private_gateways().iter().any(is_at)) => {
+        [] => Err(Failure::new(
+            Kind::NotFound,
+            format!("no cluster has a gateway at {address}"),
+        )
+        .hint("list gateways: isthmus clusters")),
+        [first, second, ..]
+            if owners
+                .iter()
+                .any(|it| it.private_gateways().iter().any(is_at)) =>
+        {
             Err(Failure::new(
                 Kind::Usage,
-                format!("{} and {} both have a gateway at {address}", first.id, second.id),
+                format!(
+                    "{} and {} both have a gateway at {address}",
+                    first.id, second.id
+                ),
             )
-            .hint(format!("name the cluster, for example: {}/{address}", first.id)))
+            .hint(format!(
+                "name the cluster, for example: {}/{address}",
+                first.id
+            )))
         }
         [first, ..] => Ok(first.id.clone()),
     }
@@ -137,15 +196,34 @@ pub fn owner(view: &FederationView, address: SocketAddr) -> Result<ClusterId, Fa
 
 /// Sends the request, and returns the revision that contains it.
 pub async fn start(client: &Client, request: &Request) -> Result<u64, Failure> {
-    let (cluster, percent) = (request.cluster.to_string(), u32::from(request.traffic.get()));
+    let (cluster, percent) = (
+        request.cluster.to_string(),
+        u32::from(request.traffic.get()),
+    );
     let (over_seconds, force) = (request.over_seconds, request.force);
     let response = if request.needs_start_drain() {
         let (scope, options) = (request.scope.to_string(), Some((&request.options).into()));
-        let request = StartDrainRequest { cluster, scope, percent, over_seconds, force, options };
+        let request = StartDrainRequest {
+            cluster,
+            scope,
+            percent,
+            over_seconds,
+            force,
+            options,
+        };
         client.call(client.admin.start_drain(&request)).await?
     } else {
-        let gateway = request.gateway.map(|gateway| gateway.to_string()).unwrap_or_default();
-        let request = DrainRequest { cluster, percent, over_seconds, force, gateway };
+        let gateway = request
+            .gateway
+            .map(|gateway| gateway.to_string())
+            .unwrap_or_default();
+        let request = DrainRequest {
+            cluster,
+            percent,
+            over_seconds,
+            force,
+            gateway,
+        };
         client.call(client.admin.drain(&request)).await?
     };
     Ok(response.revision)
@@ -161,7 +239,9 @@ pub async fn wait(
     let mut progress = Progress::new(request, revision, until);
     let (started, mut printed, mut has_warned) = (Instant::now(), None, false);
     let unobserved = |failure: Failure| {
-        failure.hint("the servers have accepted the request and continue; follow it with: isthmus drains")
+        failure.hint(
+            "the servers have accepted the request and continue; follow it with: isthmus drains",
+        )
     };
     loop {
         let mut catalog = client.catalog(None).await.map_err(unobserved)?;
@@ -172,7 +252,9 @@ pub async fn wait(
             catalog.drains = client.drains().await.map_err(unobserved)?;
         }
         // The audit log is read last, so that it explains everything that the catalog shows.
-        let log = audit::fetch(client, progress.audit_position(), usize::MAX).await.map_err(unobserved)?;
+        let log = audit::fetch(client, progress.audit_position(), usize::MAX)
+            .await
+            .map_err(unobserved)?;
         match progress.advance(&catalog, &log.changes, started.elapsed())? {
             Step::Done(status) => return Ok(status),
             Step::Waiting(line) if line != printed => {

@@ -45,19 +45,33 @@ pub struct DrainRow {
 /// Reads the drains.
 pub async fn fetch(client: &Client) -> Result<DrainList, Failure> {
     let drains = client.drains().await?;
-    Ok(report(&CatalogView { drains, ..client.catalog(None).await? }))
+    Ok(report(&CatalogView {
+        drains,
+        ..client.catalog(None).await?
+    }))
 }
 
 /// Creates the report from the whole catalog and its drains.
 pub fn report(catalog: &CatalogView) -> DrainList {
     let mut traffic = BTreeMap::new();
     for cluster in catalog.view.clusters.values() {
-        let scopes = [(&DrainScope::Cluster, &cluster.traffic)].into_iter().chain(&cluster.partial_traffic);
+        let scopes = [(&DrainScope::Cluster, &cluster.traffic)]
+            .into_iter()
+            .chain(&cluster.partial_traffic);
         traffic.extend(scopes.map(|(scope, now)| (Drained::new(&cluster.id, scope, None), *now)));
         let gateway = |address| Drained::new(&cluster.id, &DrainScope::Cluster, Some(address));
-        traffic.extend(cluster.gateway_traffic.iter().map(|(address, now)| (gateway(*address), *now)));
+        traffic.extend(
+            cluster
+                .gateway_traffic
+                .iter()
+                .map(|(address, now)| (gateway(*address), *now)),
+        );
     }
-    let listed = catalog.drains.iter().flatten().map(|it| (Drained::new(&it.cluster, &it.scope, None), it));
+    let listed = catalog
+        .drains
+        .iter()
+        .flatten()
+        .map(|it| (Drained::new(&it.cluster, &it.scope, None), it));
     let listed: BTreeMap<_, _> = listed.collect();
     let row = |(target, now): (Drained, Traffic)| {
         let listed = listed.get(&target);
@@ -73,7 +87,11 @@ pub fn report(catalog: &CatalogView) -> DrainList {
         })
     };
     let drains = traffic.into_iter().filter_map(row).collect();
-    DrainList { revision: catalog.view.revision.0, now_unix_millis: catalog.now.0, drains }
+    DrainList {
+        revision: catalog.view.revision.0,
+        now_unix_millis: catalog.now.0,
+        drains,
+    }
 }
 
 impl Report for DrainList {
@@ -100,11 +118,15 @@ impl Report for DrainList {
                 row.target.cluster.clone(),
                 row.target.part().unwrap_or_else(|| "cluster".to_owned()),
                 format!("{} %", row.percent),
-                row.target_percent.map(|percent| format!("{percent} %")).unwrap_or_default(),
+                row.target_percent
+                    .map(|percent| format!("{percent} %"))
+                    .unwrap_or_default(),
                 row.expires_unix_millis.map(relative).unwrap_or_default(),
                 row.max_error_increase.map(format_share).unwrap_or_default(),
                 row.closes_unix_millis.map(relative).unwrap_or_default(),
-                row.open_connections.map(|open| open.to_string()).unwrap_or_default(),
+                row.open_connections
+                    .map(|open| open.to_string())
+                    .unwrap_or_default(),
             ]);
         }
         table.to_text()

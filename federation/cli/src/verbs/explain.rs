@@ -144,7 +144,11 @@ pub struct ExporterRoute {
 }
 
 /// Reads the catalog and explains the routing.
-pub async fn fetch(client: &Client, service: &ServiceId, from: &ClusterId) -> Result<Explanation, Failure> {
+pub async fn fetch(
+    client: &Client,
+    service: &ServiceId,
+    from: &ClusterId,
+) -> Result<Explanation, Failure> {
     let (mut all, mut visible) = catalogs(client, from).await?;
     if declares_capacity(&all.view, service) {
         all.demand = client.demand(Some(service)).await?;
@@ -161,7 +165,10 @@ pub(super) async fn catalogs(
     let all = client.catalog(None).await?;
     if !all.view.clusters.contains_key(from) {
         let names: Vec<&str> = all.view.clusters.keys().map(ClusterId::as_str).collect();
-        let cause = format!("no cluster named {from}; existing clusters: {}", names.join(", "));
+        let cause = format!(
+            "no cluster named {from}; existing clusters: {}",
+            names.join(", ")
+        );
         return Err(Failure::new(Kind::NotFound, cause).hint("list clusters: isthmus clusters"));
     }
     let visible = client.catalog(Some(from)).await?;
@@ -175,11 +182,17 @@ pub fn report(
     service: &ServiceId,
     from: &ClusterId,
 ) -> Explanation {
-    let mut exports: Vec<&Export> =
-        all.view.exports.get(service).into_iter().flat_map(|e| e.values().map(AsRef::as_ref)).collect();
+    let mut exports: Vec<&Export> = all
+        .view
+        .exports
+        .get(service)
+        .into_iter()
+        .flat_map(|e| e.values().map(AsRef::as_ref))
+        .collect();
     exports.sort_by_key(|export| (export.first_seen, export.cluster.clone()));
     let visible_exports = visible.view.exports.get(service);
-    let import = visible_exports.and_then(|exports| Import::merge(exports.values().map(AsRef::as_ref)));
+    let import =
+        visible_exports.and_then(|exports| Import::merge(exports.values().map(AsRef::as_ref)));
     let row = |export: &&Export| ExporterRow {
         cluster: export.cluster.to_string(),
         visible: visible_exports.is_some_and(|exports| exports.contains_key(&export.cluster)),
@@ -191,8 +204,14 @@ pub fn report(
         age_millis: all.now.since(export.first_seen),
         endpoints: endpoints::rows(export),
     };
-    let headless = import.as_ref().is_some_and(|import| import.kind == ExportKind::Headless);
-    let loads = if headless { ClientLoads::new() } else { capacity::loads(all, service, from) };
+    let headless = import
+        .as_ref()
+        .is_some_and(|import| import.kind == ExportKind::Headless);
+    let loads = if headless {
+        ClientLoads::new()
+    } else {
+        capacity::loads(all, service, from)
+    };
     let ports: Vec<PortRouting> = import
         .iter()
         .flat_map(|import| &import.ports)
@@ -201,7 +220,9 @@ pub fn report(
     let unhealthy = visible.unhealthy_calls.get(service);
     let calls_fail = unhealthy.is_some_and(|health| health.state == HealthState::Down);
     let reason = |health: &CallHealth| {
-        let since = health.since.map(|since| format!(" for {}", format_age(visible.now.since(since))));
+        let since = health
+            .since
+            .map(|since| format!(" for {}", format_age(visible.now.since(since))));
         format!("{health}{}", since.unwrap_or_default())
     };
     Explanation {
@@ -211,7 +232,10 @@ pub fn report(
         outcome: match &import {
             None if exports.is_empty() => Outcome::NotExported,
             None => Outcome::OutOfScope,
-            Some(_) if visible_exports.is_some_and(|exports| exports.values().all(|e| e.ready() == 0)) => {
+            Some(_)
+                if visible_exports
+                    .is_some_and(|exports| exports.values().all(|e| e.ready() == 0)) =>
+            {
                 Outcome::NoReadyEndpoints
             }
             Some(_) if !ports.is_empty() && ports.iter().all(|port| port.problem.is_some()) => {
@@ -220,11 +244,17 @@ pub fn report(
             Some(_) if calls_fail => Outcome::CallsFail,
             Some(_) => Outcome::Reachable,
         },
-        health: import
-            .as_ref()
-            .map(|_| unhealthy.map_or(HealthState::Healthy, |health| health.state).as_str()),
+        health: import.as_ref().map(|_| {
+            unhealthy
+                .map_or(HealthState::Healthy, |health| health.state)
+                .as_str()
+        }),
         health_reason: import.as_ref().and(unhealthy).map(reason),
-        vip: if headless { None } else { visible.view.vips.get(service).map(|vip| vip.v4.to_string()) },
+        vip: if headless {
+            None
+        } else {
+            visible.view.vips.get(service).map(|vip| vip.v4.to_string())
+        },
         demand_per_second: loads.get(service).map(|load| PerSecond(load.demand)),
         exporters: exports.iter().map(row).collect(),
         conflicts: import
@@ -257,15 +287,23 @@ fn routing(
         Some(_) => Ranking::default(),
     };
     let is_usable = |ranked: &RankedExporter| {
-        ranked.reason.ready_endpoints().is_some() && !matches!(ranked.reason, RankReason::NoPath { .. })
+        ranked.reason.ready_endpoints().is_some()
+            && !matches!(ranked.reason, RankReason::NoPath { .. })
     };
-    let unusable = || (!ranking.exporters.iter().any(is_usable)).then_some("no exporter can take requests");
+    let unusable =
+        || (!ranking.exporters.iter().any(is_usable)).then_some("no exporter can take requests");
     let problem = not_forwarded.or_else(unusable);
     let route = |ranked: RankedExporter| {
         let cluster = visible.view.clusters.get(&ranked.cluster);
-        let traffic = cluster.map(|cluster| cluster.traffic_of(service)).unwrap_or_default();
+        let traffic = cluster
+            .map(|cluster| cluster.traffic_of(service))
+            .unwrap_or_default();
         // The client cluster reaches its own endpoints without a gateway.
-        let remote = if ranked.cluster == *from { None } else { cluster };
+        let remote = if ranked.cluster == *from {
+            None
+        } else {
+            cluster
+        };
         ExporterRoute {
             share: ranked.share,
             preferred_share: ranked.preferred_share,
@@ -293,12 +331,17 @@ fn routing(
 
 /// Whether the gateways of an exporter forward datagrams to its endpoints.
 fn accepts_datagrams(visible: &CatalogView, service: &ServiceId) -> bool {
-    let exports = visible.view.exports.get(service).into_iter().flat_map(|exports| exports.values());
-    exports.filter_map(|export| Some((export, visible.view.clusters.get(&export.cluster)?))).any(
-        |(export, cluster)| {
+    let exports = visible
+        .view
+        .exports
+        .get(service)
+        .into_iter()
+        .flat_map(|exports| exports.values());
+    exports
+        .filter_map(|export| Some((export, visible.view.clusters.get(&export.cluster)?)))
+        .any(|(export, cluster)| {
             export.has_datagrams_from(&federation_trust::infra::gateway_id(&cluster.trust_domain))
-        },
-    )
+        })
 }
 
 impl Explanation {
@@ -307,24 +350,31 @@ impl Explanation {
         let (host, from) = (&self.host, &self.from);
         match self.outcome {
             Outcome::Reachable => Ok(()),
-            Outcome::NotExported => Err(Failure::new(Kind::NotFound, format!("no cluster exports {host}"))
-                .hint("create a ServiceExport with that name in a cluster that has the Service")),
-            Outcome::OutOfScope => {
-                Err(Failure::new(Kind::Refused, format!("{host} is not exported to cluster {from}"))
-                    .hint("add the cluster to the annotation isthmus.dev/scope of the ServiceExport"))
-            }
-            Outcome::NoReadyEndpoints => {
-                Err(Failure::new(Kind::Refused, format!("{host} has no healthy endpoints"))
-                    .hint("check the Service's EndpointSlices in the exporting clusters"))
-            }
-            Outcome::CallsFail => {
-                Err(Failure::new(Kind::Refused, format!("traffic from cluster {from} to {host} fails"))
-                    .hint("list all problems: isthmus check"))
-            }
-            Outcome::NoUsableExporter => {
-                Err(Failure::new(Kind::Refused, format!("{host} is not reachable from cluster {from}"))
-                    .hint("the routing table above shows the reason for each exporter"))
-            }
+            Outcome::NotExported => Err(Failure::new(
+                Kind::NotFound,
+                format!("no cluster exports {host}"),
+            )
+            .hint("create a ServiceExport with that name in a cluster that has the Service")),
+            Outcome::OutOfScope => Err(Failure::new(
+                Kind::Refused,
+                format!("{host} is not exported to cluster {from}"),
+            )
+            .hint("add the cluster to the annotation isthmus.dev/scope of the ServiceExport")),
+            Outcome::NoReadyEndpoints => Err(Failure::new(
+                Kind::Refused,
+                format!("{host} has no healthy endpoints"),
+            )
+            .hint("check the Service's EndpointSlices in the exporting clusters")),
+            Outcome::CallsFail => Err(Failure::new(
+                Kind::Refused,
+                format!("traffic from cluster {from} to {host} fails"),
+            )
+            .hint("list all problems: isthmus check")),
+            Outcome::NoUsableExporter => Err(Failure::new(
+                Kind::Refused,
+                format!("{host} is not reachable from cluster {from}"),
+            )
+            .hint("the routing table above shows the reason for each exporter")),
         }
     }
 }

@@ -32,8 +32,11 @@ pub async fn fetch(
     request: &RequestArgs,
 ) -> Result<GatewayExplanation, Failure> {
     let host = host_name(host);
-    let query = explain_request::encode([("header", format!("host: {host}"))].into_iter(), request)?;
-    let page = Agent::new(cluster).page(&format!("gateways/{gateway}?{query}")).await;
+    let query =
+        explain_request::encode([("header", format!("host: {host}"))].into_iter(), request)?;
+    let page = Agent::new(cluster)
+        .page(&format!("gateways/{gateway}?{query}"))
+        .await;
     let page = page.map_err(|failure| match failure.kind() {
         Kind::NotFound => {
             let cause = format!("the agent of the cluster knows no Gateway {gateway}");
@@ -43,15 +46,32 @@ pub async fn fetch(
         _ => failure,
     })?;
     let ports = serde_json::from_str(&page).map_err(|error| proxy::other_version(&error))?;
-    Ok(GatewayExplanation { gateway: gateway.to_owned(), host, ports })
+    Ok(GatewayExplanation {
+        gateway: gateway.to_owned(),
+        host,
+        ports,
+    })
 }
 
 impl Report for GatewayExplanation {
     fn to_text(&self) -> String {
-        let Self { gateway, host, ports } = self;
+        let Self {
+            gateway,
+            host,
+            ports,
+        } = self;
         let mut text = format!("Requests for {host} to the Gateway {gateway}:\n");
-        for ServicePortRoute { port, protocol, request, .. } in ports {
-            let result = request.as_ref().map(explain_request::Evaluation::to_text).unwrap_or_default();
+        for ServicePortRoute {
+            port,
+            protocol,
+            request,
+            ..
+        } in ports
+        {
+            let result = request
+                .as_ref()
+                .map(explain_request::Evaluation::to_text)
+                .unwrap_or_default();
             // Writing to a String cannot fail.
             let _ = write!(text, "\nport {port}, {protocol}\n{result}");
         }

@@ -80,8 +80,16 @@ pub async fn fetch(
     request: &RequestArgs,
 ) -> Result<PodExplanation, Failure> {
     let agent = Agent::new(cluster);
-    let is_proxy = proxy::status(&agent).await?.proxies.iter().any(|proxy| proxy.name == pod);
-    let ambient = if is_proxy { pod.contains(NAME_PREFIX) } else { is_redirected(cluster, pod).await };
+    let is_proxy = proxy::status(&agent)
+        .await?
+        .proxies
+        .iter()
+        .any(|proxy| proxy.name == pod);
+    let ambient = if is_proxy {
+        pod.contains(NAME_PREFIX)
+    } else {
+        is_redirected(cluster, pod).await
+    };
     let mut routes = parse(&routes_page(&agent, service, pod, request).await?, request)?;
     if !request.is_present() {
         // For each named client, the agent also evaluates a default request.
@@ -95,7 +103,12 @@ pub async fn fetch(
         let hint = "list them: kubectl get services,serviceentries -A";
         return Err(Failure::new(Kind::NotFound, cause).hint(hint));
     }
-    Ok(PodExplanation { pod: pod.to_owned(), sidecar: is_proxy && !ambient, ambient, routes })
+    Ok(PodExplanation {
+        pod: pod.to_owned(),
+        sidecar: is_proxy && !ambient,
+        ambient,
+        routes,
+    })
 }
 
 /// The routes as the pod sees them. An agent that does not know the pod, or has an earlier release, gets its namespace and labels.
@@ -106,13 +119,22 @@ async fn routes_page(
     request: &RequestArgs,
 ) -> Result<String, Failure> {
     let page = async |query: String| agent.page(&format!("routes/{service}?{query}")).await;
-    if let Ok(page) = page(explain_request::encode([("pod", pod.to_owned())].into_iter(), request)?).await {
+    if let Ok(page) = page(explain_request::encode(
+        [("pod", pod.to_owned())].into_iter(),
+        request,
+    )?)
+    .await
+    {
         return Ok(page);
     }
     let query = match explain_request::query(agent.cluster, pod, request).await {
         // A virtual machine, or a pod that does not exist yet.
-        Err(failure) if !request.is_present() && matches!(failure.kind(), Kind::NotFound | Kind::Usage) => {
-            let namespace = pod.split_once('/').map(|(namespace, _)| ("namespace", namespace.to_owned()));
+        Err(failure)
+            if !request.is_present() && matches!(failure.kind(), Kind::NotFound | Kind::Usage) =>
+        {
+            let namespace = pod
+                .split_once('/')
+                .map(|(namespace, _)| ("namespace", namespace.to_owned()));
             explain_request::encode(namespace.into_iter(), request)?
         }
         query => query?,
@@ -122,9 +144,18 @@ async fn routes_page(
 
 /// False also without the permission to read the pod.
 async fn is_redirected(cluster: &KubectlArgs, pod: &str) -> bool {
-    let Some((namespace, name)) = pod.split_once('/') else { return false };
-    let Ok(cluster) = Cluster::open(cluster.context.as_deref(), namespace).await else { return false };
-    cluster.get(&["pod", name]).await.iter().flatten().any(|pod| pod.condition(CONDITION, "True").is_some())
+    let Some((namespace, name)) = pod.split_once('/') else {
+        return false;
+    };
+    let Ok(cluster) = Cluster::open(cluster.context.as_deref(), namespace).await else {
+        return false;
+    };
+    cluster
+        .get(&["pod", name])
+        .await
+        .iter()
+        .flatten()
+        .any(|pod| pod.condition(CONDITION, "True").is_some())
 }
 
 /// Parses the page of the agent.
@@ -133,9 +164,8 @@ pub fn parse(page: &str, request: &RequestArgs) -> Result<Vec<ServicePortRoute>,
         serde_json::from_str(page).map_err(|error| proxy::other_version(&error))?;
     if request.is_present() && routes.iter().any(|route| route.request.is_none()) {
         let cause = "the agent of the cluster has an older release, which cannot explain requests";
-        return Err(
-            Failure::new(Kind::Refused, cause).hint("update the agent to the release of this command")
-        );
+        return Err(Failure::new(Kind::Refused, cause)
+            .hint("update the agent to the release of this command"));
     }
     Ok(routes)
 }
@@ -147,7 +177,10 @@ pub(super) fn target_cells(target: &RouteTarget) -> [String; 5] {
         target.address.clone(),
         target.cluster.clone(),
         target.weight.to_string(),
-        target.mtls.clone().unwrap_or_else(|| "none: no mTLS".to_owned()),
+        target
+            .mtls
+            .clone()
+            .unwrap_or_else(|| "none: no mTLS".to_owned()),
     ]
 }
 
@@ -165,7 +198,12 @@ impl Report for PodExplanation {
             )
         };
         for route in &self.routes {
-            let ServicePortRoute { host, port, protocol, .. } = route;
+            let ServicePortRoute {
+                host,
+                port,
+                protocol,
+                ..
+            } = route;
             let remark = match &route.waypoint {
                 Some(name) if self.ambient => format!(", through the waypoint {name}"),
                 None if self.ambient && route.rules.iter().any(|rules| !rules.is_empty()) => {
@@ -174,7 +212,11 @@ impl Report for PodExplanation {
                 _ => String::new(),
             };
             // Writing to a String cannot fail.
-            let _ = write!(text, "\n{host}:{port}, {protocol}{remark}\n{}", route.to_text());
+            let _ = write!(
+                text,
+                "\n{host}:{port}, {protocol}{remark}\n{}",
+                route.to_text()
+            );
         }
         text
     }
@@ -185,9 +227,21 @@ impl ServicePortRoute {
         if let Some(request) = &self.request {
             return request.to_text();
         }
-        let mut table = Table::new(&["PRIORITY", "ADDRESS", "CLUSTER", "WEIGHT", "ACCEPTED IDENTITY"]);
-        self.targets.iter().for_each(|target| table.row(target_cells(target)));
-        let table = if self.targets.is_empty() { "no ready endpoint\n".to_owned() } else { table.to_text() };
+        let mut table = Table::new(&[
+            "PRIORITY",
+            "ADDRESS",
+            "CLUSTER",
+            "WEIGHT",
+            "ACCEPTED IDENTITY",
+        ]);
+        self.targets
+            .iter()
+            .for_each(|target| table.row(target_cells(target)));
+        let table = if self.targets.is_empty() {
+            "no ready endpoint\n".to_owned()
+        } else {
+            table.to_text()
+        };
         let rules = match &self.rules {
             Some(rules) => explain_request::rules_to_text(rules),
             None => "The agent has an older release, which does not list HTTP routes\n".to_owned(),

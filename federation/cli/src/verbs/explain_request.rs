@@ -75,20 +75,36 @@ pub(super) async fn query(
         labels: BTreeMap<String, String>,
     }
     let Some((namespace, name)) = pod.split_once('/') else {
-        return Err(
-            Failure::new(Kind::Usage, format!("{pod} has no namespace")).hint("use --pod NAMESPACE/POD")
-        );
+        return Err(Failure::new(Kind::Usage, format!("{pod} has no namespace"))
+            .hint("use --pod NAMESPACE/POD"));
     };
-    let get = ["--namespace", namespace, "get", &format!("pod/{name}"), "-o", "json"];
+    let get = [
+        "--namespace",
+        namespace,
+        "get",
+        &format!("pod/{name}"),
+        "-o",
+        "json",
+    ];
     let found = kubectl::run(cluster.context.as_deref(), &get).await;
     let found = found.map_err(|failure| match failure.kind() {
         Kind::NotFound => failure.hint(format!("list pods: kubectl get pods -n {namespace}")),
         _ => failure,
     })?;
-    let Pod { metadata } = serde_json::from_str(&found)
-        .map_err(|error| Failure::new(Kind::Refused, format!("cannot read the pod from kubectl: {error}")))?;
-    let labels = metadata.labels.iter().map(|(name, value)| ("label", format!("{name}={value}")));
-    encode(std::iter::once(("namespace", namespace.to_owned())).chain(labels), request)
+    let Pod { metadata } = serde_json::from_str(&found).map_err(|error| {
+        Failure::new(
+            Kind::Refused,
+            format!("cannot read the pod from kubectl: {error}"),
+        )
+    })?;
+    let labels = metadata
+        .labels
+        .iter()
+        .map(|(name, value)| ("label", format!("{name}={value}")));
+    encode(
+        std::iter::once(("namespace", namespace.to_owned())).chain(labels),
+        request,
+    )
 }
 
 /// The query for a request, after the parameters of its client.
@@ -96,7 +112,11 @@ pub(super) fn encode(
     client: impl Iterator<Item = (&'static str, String)>,
     request: &RequestArgs,
 ) -> Result<String, Failure> {
-    let RequestArgs { method, path, headers } = request;
+    let RequestArgs {
+        method,
+        path,
+        headers,
+    } = request;
     let parameters = client
         .chain(method.iter().map(|method| ("method", method.clone())))
         .chain(path.iter().map(|path| ("path", path.clone())))
@@ -108,8 +128,11 @@ pub(super) fn encode(
 
 /// A request needs a client.
 pub(super) fn without_pod() -> Failure {
-    Failure::new(Kind::Usage, "rules depend on the client, and none is given for the request")
-        .hint("add the client: --pod NAMESPACE/POD")
+    Failure::new(
+        Kind::Usage,
+        "rules depend on the client, and none is given for the request",
+    )
+    .hint("add the client: --pod NAMESPACE/POD")
 }
 
 /// The rules as a table.
@@ -118,7 +141,13 @@ pub(super) fn rules_to_text(rules: &[Rule]) -> String {
         return String::new();
     }
     let mut table = Table::new(&["RULE", "CLIENTS", "CONDITIONS", "ACTION"]);
-    for Rule { source, clients, conditions, action } in rules {
+    for Rule {
+        source,
+        clients,
+        conditions,
+        action,
+    } in rules
+    {
         table.row([source, clients, conditions, action].map(Clone::clone));
     }
     format!("The first matching rule applies:\n{}", table.to_text())
@@ -132,7 +161,10 @@ impl Evaluation {
         for SkippedRule { source, reason } in &self.skipped {
             let _ = writeln!(text, "no match: {source} {reason}");
         }
-        if let Some(Rule { source, conditions, .. }) = &self.rule {
+        if let Some(Rule {
+            source, conditions, ..
+        }) = &self.rule
+        {
             let _ = writeln!(text, "match:    {source} ({conditions})");
         }
         let _ = writeln!(text, "action:   {}", self.action);
@@ -148,7 +180,13 @@ impl Evaluation {
             "WEIGHT",
             "ACCEPTED IDENTITY",
         ]);
-        for Destination { to, share, status, targets } in &self.destinations {
+        for Destination {
+            to,
+            share,
+            status,
+            targets,
+        } in &self.destinations
+        {
             let first = [format_share(*share), to.clone()];
             for target in targets {
                 table.row(first.iter().cloned().chain(target_cells(target)));

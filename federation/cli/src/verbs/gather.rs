@@ -43,15 +43,38 @@ const OBJECTS: [(&str, &[&str]); 8] = [
             OWN,
         ],
     ),
-    ("namespace", &["events,endpointslices,leases,persistentvolumeclaims,networkpolicies"]),
-    ("coredns", &["--namespace=kube-system", "configmap/coredns", "configmap/coredns-custom"]),
+    (
+        "namespace",
+        &["events,endpointslices,leases,persistentvolumeclaims,networkpolicies"],
+    ),
+    (
+        "coredns",
+        &[
+            "--namespace=kube-system",
+            "configmap/coredns",
+            "configmap/coredns-custom",
+        ],
+    ),
     (
         "imports",
-        &["services,endpointslices", "--all-namespaces", "--selector=app.kubernetes.io/managed-by=isthmus"],
+        &[
+            "services,endpointslices",
+            "--all-namespaces",
+            "--selector=app.kubernetes.io/managed-by=isthmus",
+        ],
     ),
-    ("gateways", &["gateways.gateway.networking.k8s.io", "--all-namespaces"]),
-    ("httproutes", &["httproutes.gateway.networking.k8s.io", "--all-namespaces"]),
-    ("grpcroutes", &["grpcroutes.gateway.networking.k8s.io", "--all-namespaces"]),
+    (
+        "gateways",
+        &["gateways.gateway.networking.k8s.io", "--all-namespaces"],
+    ),
+    (
+        "httproutes",
+        &["httproutes.gateway.networking.k8s.io", "--all-namespaces"],
+    ),
+    (
+        "grpcroutes",
+        &["grpcroutes.gateway.networking.k8s.io", "--all-namespaces"],
+    ),
 ];
 
 /// A written archive.
@@ -66,20 +89,30 @@ pub(super) struct Gathered {
 /// A path in the archive, and its redacted content.
 type Entry = (String, Result<String, Failure>);
 
-pub(super) async fn run(connection: &ConnectionArgs, arguments: &GatherArgs) -> Result<Gathered, Failure> {
+pub(super) async fn run(
+    connection: &ConnectionArgs,
+    arguments: &GatherArgs,
+) -> Result<Gathered, Failure> {
     let progress = Progress::new(0);
     let selected = Home::new(connection)
         .load()?
-        .select(&arguments.clusters.contexts, arguments.clusters.system_namespace.as_deref())
+        .select(
+            &arguments.clusters.contexts,
+            arguments.clusters.system_namespace.as_deref(),
+        )
         .await;
     progress.step("reading the federation servers");
     let mut entries = of_servers(connection).await;
     match selected {
         Ok(clusters) => entries.extend(
-            join_all(clusters.iter().map(|cluster| of_cluster(cluster, &progress)))
-                .await
-                .into_iter()
-                .flatten(),
+            join_all(
+                clusters
+                    .iter()
+                    .map(|cluster| of_cluster(cluster, &progress)),
+            )
+            .await
+            .into_iter()
+            .flatten(),
         ),
         // Clustersets without Kubernetes have no context.
         Err(failure) => entries.push(("clusters".to_owned(), Err(failure))),
@@ -88,22 +121,44 @@ pub(super) async fn run(connection: &ConnectionArgs, arguments: &GatherArgs) -> 
     for (path, content) in entries {
         match content {
             Ok(content) => files.push((path, content)),
-            Err(failure) => errors.push(text::without_credentials(&format!("{path}: {}", failure.cause()))),
+            Err(failure) => errors.push(text::without_credentials(&format!(
+                "{path}: {}",
+                failure.cause()
+            ))),
         }
     }
-    files.push(("errors.txt".to_owned(), errors.iter().map(|error| format!("{error}\n")).collect()));
-    let seconds = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-    let file = arguments.file.clone().unwrap_or_else(|| format!("isthmus-{seconds}.tar.gz").into());
+    files.push((
+        "errors.txt".to_owned(),
+        errors.iter().map(|error| format!("{error}\n")).collect(),
+    ));
+    let seconds = SystemTime::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default()
+        .as_secs();
+    let file = arguments
+        .file
+        .clone()
+        .unwrap_or_else(|| format!("isthmus-{seconds}.tar.gz").into());
     write(&file, &files, seconds).map_err(|error| {
-        Failure::new(Kind::Usage, format!("cannot write {}: {error}", file.display()))
-            .hint("choose another path with --file")
+        Failure::new(
+            Kind::Usage,
+            format!("cannot write {}: {error}", file.display()),
+        )
+        .hint("choose another path with --file")
     })?;
-    Ok(Gathered { file, files: files.len(), errors })
+    Ok(Gathered {
+        file,
+        files: files.len(),
+        errors,
+    })
 }
 
 async fn of_servers(connection: &ConnectionArgs) -> Vec<Entry> {
     fn entry(name: &str, report: Result<impl Serialize, Failure>) -> Entry {
-        (format!("{name}.json"), report.map(|report| redact::page(json!(report))))
+        (
+            format!("{name}.json"),
+            report.map(|report| redact::page(json!(report))),
+        )
     }
     let mut entries = vec![entry("version", Ok(version::fetch(connection).await))];
     match Client::connect(connection).await {
@@ -120,20 +175,31 @@ async fn of_servers(connection: &ConnectionArgs) -> Vec<Entry> {
 
 async fn of_cluster(cluster: &Cluster, progress: &Progress) -> Vec<Entry> {
     progress.step(format_args!("reading {}", cluster.context));
-    let directory = cluster.context.replace(|c: char| !c.is_ascii_alphanumeric() && c != '-', "_");
-    let pods = match async { facts::uid(cluster).await.and(cluster.get(&["pods", OWN]).await) }.await {
+    let directory = cluster
+        .context
+        .replace(|c: char| !c.is_ascii_alphanumeric() && c != '-', "_");
+    let pods = match async {
+        facts::uid(cluster)
+            .await
+            .and(cluster.get(&["pods", OWN]).await)
+    }
+    .await
+    {
         Ok(pods) => pods,
         Err(failure) => return vec![(directory, Err(failure))],
     };
     let list = async |arguments: &[&str]| cluster.get(arguments).await.map(redact::objects);
     let crds = crd_names();
     let mut reads: Vec<(String, LocalBoxFuture<'_, Result<String, Failure>>)> = Vec::new();
-    reads.extend(OBJECTS.map(|(name, arguments)| (format!("{name}.json"), list(arguments).boxed_local())));
     reads.extend(
-        crds.iter().map(|crd| {
-            (format!("{crd}.json"), async { list(&[crd, "--all-namespaces"]).await }.boxed_local())
-        }),
+        OBJECTS.map(|(name, arguments)| (format!("{name}.json"), list(arguments).boxed_local())),
     );
+    reads.extend(crds.iter().map(|crd| {
+        (
+            format!("{crd}.json"),
+            async { list(&[crd, "--all-namespaces"]).await }.boxed_local(),
+        )
+    }));
     reads.extend(pods.iter().flat_map(|pod| of_pod(cluster, pod)));
     let entries = stream::iter(reads).map(async |(name, read)| {
         let content = tokio::time::timeout(FILE_TIMEOUT, read).await;
@@ -151,18 +217,33 @@ fn of_pod<'a>(
 ) -> Vec<(String, LocalBoxFuture<'a, Result<String, Failure>>)> {
     let name = pod.name();
     let log = move |previous| {
-        async move { cluster.run(&["logs", name, "--tail=5000", previous]).await.map(|log| text::log(&log)) }
-            .boxed_local()
+        async move {
+            cluster
+                .run(&["logs", name, "--tail=5000", previous])
+                .await
+                .map(|log| text::log(&log))
+        }
+        .boxed_local()
     };
     let mut reads = vec![(format!("{name}/log.txt"), log("--previous=false"))];
     if pod.number("/status/containerStatuses/0/restartCount") > 0 {
         reads.push((format!("{name}/previous-log.txt"), log("--previous")));
     }
-    let admin = pod.list("/spec/containers/0/ports").iter().filter(|port| port.text("/name") == "http");
+    let admin = pod
+        .list("/spec/containers/0/ports")
+        .iter()
+        .filter(|port| port.text("/name") == "http");
     for port in admin.filter_map(|port| u16::try_from(port.number("/containerPort")).ok()) {
         // The port closes when both pages are read.
-        let pages = Pages::open(name, cluster.forward(name, port)).map_ok(Rc::new).boxed_local().shared();
-        let get = |path| pages.clone().and_then(move |pages| async move { pages.get(path).await });
+        let pages = Pages::open(name, cluster.forward(name, port))
+            .map_ok(Rc::new)
+            .boxed_local()
+            .shared();
+        let get = |path| {
+            pages
+                .clone()
+                .and_then(move |pages| async move { pages.get(path).await })
+        };
         let status = get("status").map(|page| {
             let page = serde_json::from_str(&page?)
                 .map_err(|_| Failure::new(Kind::Refused, "the page is not JSON"))?;
@@ -171,14 +252,20 @@ fn of_pod<'a>(
         reads.push((format!("{name}/status.json"), status.boxed_local()));
         reads.push((
             format!("{name}/metrics.txt"),
-            get("metrics").map_ok(|page| text::metrics(&page)).boxed_local(),
+            get("metrics")
+                .map_ok(|page| text::metrics(&page))
+                .boxed_local(),
         ));
     }
     reads
 }
 
 fn write(file: &Path, files: &[(String, String)], unix_seconds: u64) -> std::io::Result<()> {
-    let output = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file)?;
+    let output = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(file)?;
     let mut archive = tar::Builder::new(GzEncoder::new(output, Compression::default()));
     for (path, content) in files {
         let mut header = tar::Header::new_gnu();

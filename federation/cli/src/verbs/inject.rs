@@ -18,8 +18,14 @@ use crate::output::{note, write};
 pub async fn run(arguments: &InjectArgs, output: Format) -> Result<(), Failure> {
     let documents = parse(&read(&arguments.filename)?)?;
     let (settings, users) = match &arguments.settings {
-        Some(file) => (parse_settings(&read(file)?, &file.display().to_string())?, BTreeMap::new()),
-        None => (published_settings(&arguments.cluster).await?, users(&arguments.cluster, &documents).await),
+        Some(file) => (
+            parse_settings(&read(file)?, &file.display().to_string())?,
+            BTreeMap::new(),
+        ),
+        None => (
+            published_settings(&arguments.cluster).await?,
+            users(&arguments.cluster, &documents).await,
+        ),
     };
     write(inject(documents, &settings, &users, output)?.as_bytes())
 }
@@ -34,14 +40,32 @@ fn parse(manifests: &str) -> Result<Vec<Value>, Failure> {
 
 /// The users that the namespaces of the documents prescribe. A pipeline may create a namespace later, or lack the permission to read it.
 async fn users(cluster: &KubectlArgs, documents: &[Value]) -> BTreeMap<String, ProxyUser> {
-    let items = documents.iter().filter_map(|document| document.get("items")?.as_array()).flatten();
-    let namespace = |object: &Value| object.pointer("/metadata/namespace")?.as_str()?.parse().ok();
-    let namespaces: BTreeSet<Namespace> = documents.iter().chain(items).filter_map(namespace).collect();
+    let items = documents
+        .iter()
+        .filter_map(|document| document.get("items")?.as_array())
+        .flatten();
+    let namespace = |object: &Value| {
+        object
+            .pointer("/metadata/namespace")?
+            .as_str()?
+            .parse()
+            .ok()
+    };
+    let namespaces: BTreeSet<Namespace> = documents
+        .iter()
+        .chain(items)
+        .filter_map(namespace)
+        .collect();
     let mut users = BTreeMap::new();
     for name in namespaces {
         let get = ["get", "namespace", name.as_str(), "-o", "json"];
-        let Ok(text) = kubectl::run(cluster.context.as_deref(), &get).await else { continue };
-        let annotations = texts(&serde_json::from_str(&text).unwrap_or_default(), "annotations");
+        let Ok(text) = kubectl::run(cluster.context.as_deref(), &get).await else {
+            continue;
+        };
+        let annotations = texts(
+            &serde_json::from_str(&text).unwrap_or_default(),
+            "annotations",
+        );
         users.extend(ProxyUser::of_namespace(&annotations).map(|user| (name.to_string(), user)));
     }
     users
@@ -60,13 +84,21 @@ fn inject(
                 Ok(()) => {}
                 Err(reason) if reason.is_expected() => {}
                 Err(invalid) if invalid.rejects_pod() => {
-                    return Err(Failure::new(Kind::Usage, format!("{}: {invalid}", injection.object)));
+                    return Err(Failure::new(
+                        Kind::Usage,
+                        format!("{}: {invalid}", injection.object),
+                    ));
                 }
-                Err(reason) => note(format_args!("{} gets no sidecar: {reason}", injection.object)),
+                Err(reason) => note(format_args!(
+                    "{} gets no sidecar: {reason}",
+                    injection.object
+                )),
             }
         }
         texts.push(match output {
-            Format::Json => serde_json::to_string(&document).map_err(|error| invalid(&error))? + "\n",
+            Format::Json => {
+                serde_json::to_string(&document).map_err(|error| invalid(&error))? + "\n"
+            }
             Format::Table => serde_saphyr::to_string(&document).map_err(|error| invalid(&error))?,
         });
     }
@@ -80,17 +112,37 @@ fn read(file: &Path) -> Result<String, Failure> {
     } else {
         std::fs::read_to_string(file)
     };
-    read.map_err(|error| Failure::new(Kind::Usage, format!("cannot read {}: {error}", file.display())))
+    read.map_err(|error| {
+        Failure::new(
+            Kind::Usage,
+            format!("cannot read {}: {error}", file.display()),
+        )
+    })
 }
 
 fn parse_settings(text: &str, source: &str) -> Result<Settings, Failure> {
-    serde_json::from_str(text)
-        .map_err(|error| Failure::new(Kind::Usage, format!("{source} has no valid settings: {error}")))
+    serde_json::from_str(text).map_err(|error| {
+        Failure::new(
+            Kind::Usage,
+            format!("{source} has no valid settings: {error}"),
+        )
+    })
 }
 
 async fn published_settings(cluster: &KubectlArgs) -> Result<Settings, Failure> {
-    let field = format!("jsonpath={{.data.{}}}", agent_inject::SETTINGS_FILE.replace('.', "\\."));
-    let get = ["--namespace", &cluster.system_namespace, "get", "configmap", "isthmus-ca", "-o", &field];
+    let field = format!(
+        "jsonpath={{.data.{}}}",
+        agent_inject::SETTINGS_FILE.replace('.', "\\.")
+    );
+    let get = [
+        "--namespace",
+        &cluster.system_namespace,
+        "get",
+        "configmap",
+        "isthmus-ca",
+        "-o",
+        &field,
+    ];
     let text = kubectl::run(cluster.context.as_deref(), &get).await?;
     if text.is_empty() {
         return Err(Failure::new(Kind::Refused, "the cluster has no sidecars")
@@ -110,14 +162,22 @@ mod tests {
     }
 
     fn inject(manifests: &str) -> Result<String, Failure> {
-        let users = [("ranged".to_owned(), ProxyUser { uid: 5999, gid: 5999 })].into();
+        let users = [(
+            "ranged".to_owned(),
+            ProxyUser {
+                uid: 5999,
+                gid: 5999,
+            },
+        )]
+        .into();
         super::inject(parse(manifests)?, &settings(), &users, Format::Table)
     }
 
     #[test]
     fn sidecar_gets_the_user_of_its_namespace() {
         for (namespace, expected) in [("ranged", "runAsUser: 5999"), ("other", "runAsUser: 1337")] {
-            let list = format!("kind: List\nitems: [{{kind: Pod, metadata: {{namespace: {namespace}}}}}]");
+            let list =
+                format!("kind: List\nitems: [{{kind: Pod, metadata: {{namespace: {namespace}}}}}]");
             assert!(inject(&list).unwrap().contains(expected), "{namespace}");
         }
     }
@@ -131,7 +191,11 @@ mod tests {
              kind: List\nitems:\n- {{kind: Pod, spec: {{containers: []}}}}\n- {{kind: Service, metadata: {{name: web}}}}\n"
         );
         let injected = inject(&manifests).unwrap();
-        assert_eq!(injected.matches("name: isthmus-proxy").count(), 3, "{injected}");
+        assert_eq!(
+            injected.matches("name: isthmus-proxy").count(),
+            3,
+            "{injected}"
+        );
         let again = inject(&injected).unwrap();
         assert_eq!(again, injected, "a second run changes nothing");
     }
@@ -140,11 +204,12 @@ mod tests {
     fn pods_can_opt_out_and_errors_name_the_object() {
         let labeled = "kind: Pod\nmetadata: {name: a, labels: {isthmus.dev/inject: disabled}}\nspec: {containers: []}\n";
         assert!(!inject(labeled).unwrap().contains("isthmus-proxy"));
-        let invalid =
-            "kind: Pod\nmetadata: {name: a, annotations: {isthmus.dev/exclude-inbound-ports: x}}\nspec: {}\n";
+        let invalid = "kind: Pod\nmetadata: {name: a, annotations: {isthmus.dev/exclude-inbound-ports: x}}\nspec: {}\n";
         let failure = inject(invalid).unwrap_err();
         assert!(
-            failure.cause().starts_with("Pod a: annotation isthmus.dev/exclude-inbound-ports"),
+            failure
+                .cause()
+                .starts_with("Pod a: annotation isthmus.dev/exclude-inbound-ports"),
             "{failure}"
         );
     }

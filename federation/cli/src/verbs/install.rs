@@ -46,33 +46,62 @@ pub(super) async fn run(
     let target = TargetCluster::read(Home::new(connection), &arguments.target, true, &[]).await?;
     let clusterset = &name(&target, arguments)?;
     check_home(&target, clusterset)?;
-    let (problems, _) = tokio::try_join!(target.problems(clusterset), target.agent_deployment(clusterset))?;
+    let (problems, _) = tokio::try_join!(
+        target.problems(clusterset),
+        target.agent_deployment(clusterset)
+    )?;
     report_all(problems)?;
     let mut cluster_ca = ClusterCa::plan(&target, clusterset, None).await?;
-    let server = Server { target: &target, clusterset, group: &[] };
+    let server = Server {
+        target: &target,
+        clusterset,
+        group: &[],
+    };
     let own = server.planned();
-    let ca = if arguments.shared_root { ClusterCa::secret_values() } else { cluster_ca.values() };
-    let values = merged([&target.agent_values(clusterset, std::slice::from_ref(&own.api)), &ca]);
+    let ca = if arguments.shared_root {
+        ClusterCa::secret_values()
+    } else {
+        cluster_ca.values()
+    };
+    let values = merged([
+        &target.agent_values(clusterset, std::slice::from_ref(&own.api)),
+        &ca,
+    ]);
     let values = server.extend_agent_values(&own, &values);
-    let (of_server, of_agent) =
-        tokio::try_join!(server.manifests(), target.helm.manifests(&target.cluster, &target.agent, &values))?;
+    let (of_server, of_agent) = tokio::try_join!(
+        server.manifests(),
+        target
+            .helm
+            .manifests(&target.cluster, &target.agent, &values)
+    )?;
     let manifests = of_server + &of_agent;
     target.verify(&manifests).await?;
     let platform = target.platform.names();
     if arguments.target.chart.dry_run {
-        return print(&Manifests { platform, manifests }, output);
+        return print(
+            &Manifests {
+                platform,
+                manifests,
+            },
+            output,
+        );
     }
 
     create_ca(&target, clusterset)?;
-    let root_ca =
-        arguments.target.root_ca.clone().or_else(|| arguments.shared_root.then(|| target.home.ca()));
-    let root_ca = root_ca.map(std::path::absolute).transpose().map_err(Failure::from_io)?;
+    let root_ca = arguments
+        .target
+        .root_ca
+        .clone()
+        .or_else(|| arguments.shared_root.then(|| target.home.ca()));
+    let root_ca = root_ca
+        .map(std::path::absolute)
+        .transpose()
+        .map_err(Failure::from_io)?;
     if arguments.shared_root {
         cluster_ca = ClusterCa::plan(&target, clusterset, root_ca.as_deref()).await?;
     }
     target.save(clusterset).await?;
-    let inherited =
-        json!({"image": target.given.at("/image"), "server": {"vips": target.given.at("/server/vips")}});
+    let inherited = json!({"image": target.given.at("/image"), "server": {"vips": target.given.at("/server/vips")}});
     let save = |saved: &mut Clusterset| {
         saved.values = merged([&saved.values, &without_nulls(inherited)]);
         saved.root_ca = root_ca.or_else(|| saved.root_ca.take());
@@ -81,13 +110,26 @@ pub(super) async fn run(
     target.create_namespace().await?;
     let (own, ()) = tokio::try_join!(server.start(), cluster_ca.store(&target))?;
     // ISTHMUS_SERVERS and ISTHMUS_IDENTITY can belong to another clusterset.
-    let connection =
-        ConnectionArgs { servers: Vec::new(), identity: None, home: Some(target.home.0.clone()) };
-    let values =
-        merged([&target.agent_values(clusterset, std::slice::from_ref(&own.api)), &cluster_ca.values()]);
-    agent::install(&target, &connection, &server.extend_agent_values(&own, &values)).await?;
+    let connection = ConnectionArgs {
+        servers: Vec::new(),
+        identity: None,
+        home: Some(target.home.0.clone()),
+    };
+    let values = merged([
+        &target.agent_values(clusterset, std::slice::from_ref(&own.api)),
+        &cluster_ca.values(),
+    ]);
+    agent::install(
+        &target,
+        &connection,
+        &server.extend_agent_values(&own, &values),
+    )
+    .await?;
     target.explain_dns().await?;
-    let (clusters, skipped) = (std::slice::from_ref(&target.cluster), &arguments.target.chart.skipped);
+    let (clusters, skipped) = (
+        std::slice::from_ref(&target.cluster),
+        &arguments.target.chart.skipped,
+    );
     let results = connectivity::run(&connection, clusters, skipped, &target.progress).await?;
     report_all(results.failures())?;
     let installed = Installed {
@@ -103,33 +145,60 @@ pub(super) async fn run(
 
 fn name(target: &TargetCluster<'_>, arguments: &InstallArgs) -> Result<TrustDomain, Failure> {
     let others = [target.given.text("/clusterset"), &target.saved.name];
-    let name = others.into_iter().find(|name| !name.is_empty()).unwrap_or(DEFAULT_NAME);
-    let name = arguments.clusterset.clone().map_or_else(|| name.parse(), Ok);
-    name.map_err(|error| Failure::new(Kind::Usage, format!("invalid name of the clusterset: {error}")))
+    let name = others
+        .into_iter()
+        .find(|name| !name.is_empty())
+        .unwrap_or(DEFAULT_NAME);
+    let name = arguments
+        .clusterset
+        .clone()
+        .map_or_else(|| name.parse(), Ok);
+    name.map_err(|error| {
+        Failure::new(
+            Kind::Usage,
+            format!("invalid name of the clusterset: {error}"),
+        )
+    })
 }
 
 /// The directory must be new, or belong to an earlier run in this cluster.
 fn check_home(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<(), Failure> {
-    let TargetCluster { home, saved, cluster, .. } = target;
+    let TargetCluster {
+        home,
+        saved,
+        cluster,
+        ..
+    } = target;
     let (directory, context) = (home.0.display(), &cluster.context);
     let elsewhere = "for another clusterset, select another directory with --home";
-    let has_first_server = saved.servers().first().is_some_and(|(_, first)| first.context == *context);
-    let is_own = saved
-        .clusters
-        .get(&target.name)
-        .is_some_and(|own| own.uid == target.facts.uid && (has_first_server || saved.clusters.len() == 1));
+    let has_first_server = saved
+        .servers()
+        .first()
+        .is_some_and(|(_, first)| first.context == *context);
+    let is_own = saved.clusters.get(&target.name).is_some_and(|own| {
+        own.uid == target.facts.uid && (has_first_server || saved.clusters.len() == 1)
+    });
     if !saved.clusters.is_empty() && !is_own {
         let next = format!(
             "to add this cluster: isthmus join --context {context}; {elsewhere}, or remove this one if its clusters are gone"
         );
-        return Err(problem(format!("{directory} already has the clusterset {}", saved.name), next));
+        return Err(problem(
+            format!("{directory} already has the clusterset {}", saved.name),
+            next,
+        ));
     }
-    match ca::read(&home.ca().join("ca.pem")).ok().and_then(|text| domain_in_pem(&text).ok()?) {
-        Some(other) if other != *clusterset => {
-            Err(problem(format!("{directory} has the CA of the clusterset {other}"), elsewhere))
-        }
+    match ca::read(&home.ca().join("ca.pem"))
+        .ok()
+        .and_then(|text| domain_in_pem(&text).ok()?)
+    {
+        Some(other) if other != *clusterset => Err(problem(
+            format!("{directory} has the CA of the clusterset {other}"),
+            elsewhere,
+        )),
         None if target.server.version.is_some() || target.agent.version.is_some() => Err(problem(
-            format!("Isthmus is already installed in {context}, and {directory} does not have its CA"),
+            format!(
+                "Isthmus is already installed in {context}, and {directory} does not have its CA"
+            ),
             "select the directory of that installation with --home, or run isthmus uninstall",
         )),
         _ => Ok(()),
@@ -142,17 +211,33 @@ fn create_ca(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<(),
     if directory.exists() {
         return Ok(());
     }
-    target
-        .progress
-        .step(format_args!("creating the CA of the clusterset {clusterset} in {}", directory.display()));
+    target.progress.step(format_args!(
+        "creating the CA of the clusterset {clusterset} in {}",
+        directory.display()
+    ));
     let new = directory.with_extension("new");
-    ca::init(clusterset, OutputDir { path: &new, overwrite: true }, CA_DAYS, KeyKind::EcdsaP256)?;
+    ca::init(
+        clusterset,
+        OutputDir {
+            path: &new,
+            overwrite: true,
+        },
+        CA_DAYS,
+        KeyKind::EcdsaP256,
+    )?;
     std::fs::rename(&new, &directory).map_err(Failure::from_io)
 }
 
 impl Report for Installed {
     fn to_text(&self) -> String {
-        let Self { clusterset, cluster, server, home, results, .. } = self;
+        let Self {
+            clusterset,
+            cluster,
+            server,
+            home,
+            results,
+            ..
+        } = self;
         format!(
             "{}{cluster} is the first cluster of the clusterset {clusterset}, with a federation server at {server}\n\
              Back up {} and keep it secret: its CA gives full control over the clusterset\n\

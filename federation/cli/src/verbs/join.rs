@@ -48,9 +48,16 @@ impl Federation {
         let client = Client::connect(connection).await?;
         let name = client.call(client.admin.status()).await?.clusterset.parse();
         let name = name.map_err(|error| {
-            Failure::new(Kind::Refused, format!("the servers name an invalid clusterset: {error}"))
+            Failure::new(
+                Kind::Refused,
+                format!("the servers name an invalid clusterset: {error}"),
+            )
         })?;
-        Ok(Self { name, group: server::members(&client).await?, view: client.catalog(None).await?.view })
+        Ok(Self {
+            name,
+            group: server::members(&client).await?,
+            view: client.catalog(None).await?.view,
+        })
     }
 }
 
@@ -60,58 +67,114 @@ pub(super) async fn run(
     output: Format,
 ) -> Result<(), Failure> {
     let flags = [
-        arguments.no_inbound.then(|| json!({"connectivity": {"inbound": false}})),
-        arguments.http_proxy.as_ref().map(|url| json!({"httpProxy": {"url": url}})),
+        arguments
+            .no_inbound
+            .then(|| json!({"connectivity": {"inbound": false}})),
+        arguments
+            .http_proxy
+            .as_ref()
+            .map(|url| json!({"httpProxy": {"url": url}})),
     ];
     let (target, federation) = tokio::try_join!(
-        TargetCluster::read(Home::new(connection), &arguments.target, arguments.with_server, &flags),
+        TargetCluster::read(
+            Home::new(connection),
+            &arguments.target,
+            arguments.with_server,
+            &flags
+        ),
         Federation::read(connection)
     )?;
     let clusterset = &federation.name;
-    let (mut problems, deployment) =
-        tokio::try_join!(target.problems(clusterset), target.agent_deployment(clusterset))?;
+    let (mut problems, deployment) = tokio::try_join!(
+        target.problems(clusterset),
+        target.agent_deployment(clusterset)
+    )?;
     problems.extend(conflict(&target, &federation).await?);
-    problems.extend(inbound::needs_inbound(&target.name, &target.given, &federation.view));
+    problems.extend(inbound::needs_inbound(
+        &target.name,
+        &target.given,
+        &federation.view,
+    ));
     report_all(problems)?;
     let cluster_ca = ClusterCa::plan(&target, clusterset, target.saved.root_ca.as_deref()).await?;
-    let addresses: Vec<String> = federation.group.iter().map(|member| member.api.clone()).collect();
-    let values = merged([&target.agent_values(clusterset, &addresses), &cluster_ca.values()]);
-    let server =
-        target.with_server.then_some(Server { target: &target, clusterset, group: &federation.group });
-    let of_server =
-        async { if let Some(server) = server { server.manifests().await } else { Ok(String::new()) } };
-    let (of_server, of_agent) =
-        tokio::try_join!(of_server, target.helm.manifests(&target.cluster, &target.agent, &values))?;
+    let addresses: Vec<String> = federation
+        .group
+        .iter()
+        .map(|member| member.api.clone())
+        .collect();
+    let values = merged([
+        &target.agent_values(clusterset, &addresses),
+        &cluster_ca.values(),
+    ]);
+    let server = target.with_server.then_some(Server {
+        target: &target,
+        clusterset,
+        group: &federation.group,
+    });
+    let of_server = async {
+        if let Some(server) = server {
+            server.manifests().await
+        } else {
+            Ok(String::new())
+        }
+    };
+    let (of_server, of_agent) = tokio::try_join!(
+        of_server,
+        target
+            .helm
+            .manifests(&target.cluster, &target.agent, &values)
+    )?;
     let manifests = of_server + &of_agent;
     target.verify(&manifests).await?;
     let platform = target.platform.names();
     if arguments.target.chart.dry_run {
-        return print(&Manifests { platform, manifests }, output);
+        return print(
+            &Manifests {
+                platform,
+                manifests,
+            },
+            output,
+        );
     }
 
     let own = Probe::new(&target.cluster);
     let peer = peer(&target, &federation.view).await;
-    let probes: Vec<(ClusterId, Probe)> =
-        [(target.name.clone(), own.clone())].into_iter().chain(peer.clone()).collect();
+    let probes: Vec<(ClusterId, Probe)> = [(target.name.clone(), own.clone())]
+        .into_iter()
+        .chain(peer.clone())
+        .collect();
     let join = async {
         target.create_namespace().await?;
         check_servers(&target, &own, &deployment, &values).await?;
         target.save(clusterset).await?;
         cluster_ca.store(&target).await?;
         let start_peer = async {
-            let Some((_, peer)) = &peer else { return Ok(()) };
+            let Some((_, peer)) = &peer else {
+                return Ok(());
+            };
             connectivity::start(peer, &target.progress).await.map(drop)
         };
-        let (started, ()) = tokio::try_join!(install(&target, server, connection, &values), start_peer)?;
+        let (started, ()) =
+            tokio::try_join!(install(&target, server, connection, &values), start_peer)?;
         // A quorum of two needs the new server, so it becomes a voter only in a cluster that works.
         if let Some((server, member)) = server.zip(started) {
             server.add(&member, connection).await?;
         }
         own.export().await?;
         target.explain_dns().await?;
-        connectivity::test(connection, &probes, &arguments.target.chart.skipped, &target.progress).await
+        connectivity::test(
+            connection,
+            &probes,
+            &arguments.target.chart.skipped,
+            &target.progress,
+        )
+        .await
     };
-    let results = probes::removing(&probes.iter().map(|(_, probe)| probe).collect::<Vec<_>>(), join).await?;
+    let results = probes::removing(
+        &probes.iter().map(|(_, probe)| probe).collect::<Vec<_>>(),
+        join,
+    )
+    .await?;
     report_all(results.failures())?;
     let Federation { group, view, .. } = Federation::read(connection).await?;
     print(
@@ -120,7 +183,10 @@ pub(super) async fn run(
             cluster: target.name.to_string(),
             servers: group.len(),
             platform,
-            inbound: !view.clusters.get(&target.name).is_some_and(Cluster::has_no_inbound),
+            inbound: !view
+                .clusters
+                .get(&target.name)
+                .is_some_and(Cluster::has_no_inbound),
             results,
         },
         output,
@@ -134,19 +200,33 @@ async fn install(
     connection: &ConnectionArgs,
     values: &Value,
 ) -> Result<Option<Member>, Failure> {
-    let Some(server) = server else { return agent::install(target, connection, values).await.map(|()| None) };
+    let Some(server) = server else {
+        return agent::install(target, connection, values)
+            .await
+            .map(|()| None);
+    };
     if server.has_balancer() {
         // The agent's values need the address of the load balancer.
         let own = server.start().await?;
-        agent::install(target, connection, &server.extend_agent_values(&own, values)).await?;
+        agent::install(
+            target,
+            connection,
+            &server.extend_agent_values(&own, values),
+        )
+        .await?;
         return Ok(Some(own));
     }
     let ((), own) = tokio::try_join!(agent::install(target, connection, values), server.start())?;
     Ok(Some(own))
 }
 
-async fn conflict(target: &TargetCluster<'_>, federation: &Federation) -> Result<Option<Failure>, Failure> {
-    let TargetCluster { name, saved, home, .. } = target;
+async fn conflict(
+    target: &TargetCluster<'_>,
+    federation: &Federation,
+) -> Result<Option<Failure>, Failure> {
+    let TargetCluster {
+        name, saved, home, ..
+    } = target;
     if !saved.clusters.is_empty() && saved.name != federation.name.as_str() {
         let cause = format!(
             "the servers belong to the clusterset {}, and {} to {}",
@@ -154,10 +234,16 @@ async fn conflict(target: &TargetCluster<'_>, federation: &Federation) -> Result
             home.0.display(),
             saved.name
         );
-        return Ok(Some(problem(cause, "omit --servers, or select another directory with --home")));
+        return Ok(Some(problem(
+            cause,
+            "omit --servers, or select another directory with --home",
+        )));
     }
     let is_registered = federation.view.clusters.contains_key(name);
-    let is_other = saved.clusters.get(name).is_some_and(|saved| saved.uid != target.facts.uid);
+    let is_other = saved
+        .clusters
+        .get(name)
+        .is_some_and(|saved| saved.uid != target.facts.uid);
     Ok((is_registered && (is_other || agent::identity(target).await?.is_none())).then(|| {
         let next = format!("choose another name with --cluster; if that cluster no longer exists: isthmus clusters remove {name}");
         problem(format!("another cluster already has the name {name}"), next)
@@ -166,18 +252,28 @@ async fn conflict(target: &TargetCluster<'_>, federation: &Federation) -> Result
 
 /// A probe for the first other cluster whose API server answers. It prefers those that also reach a cluster without inbound address.
 async fn peer(target: &TargetCluster<'_>, view: &FederationView) -> Option<(ClusterId, Probe)> {
-    let others =
-        target.saved.clusters.iter().filter(|(name, saved)| **name != target.name && saved.is_installed);
-    let mut others: Vec<_> =
-        others.filter_map(|(name, saved)| Some((view.clusters.get(name)?, saved))).collect();
+    let others = target
+        .saved
+        .clusters
+        .iter()
+        .filter(|(name, saved)| **name != target.name && saved.is_installed);
+    let mut others: Vec<_> = others
+        .filter_map(|(name, saved)| Some((view.clusters.get(name)?, saved)))
+        .collect();
     others.sort_by_key(|(other, _)| (other.has_no_inbound(), other.connectivity.is_none()));
     for (Cluster { id: name, .. }, saved) in others {
         match facts::uid(&saved.access).await {
             Ok(uid) if uid == saved.uid => return Some((name.clone(), Probe::new(&saved.access))),
-            _ => note(format_args!("warning: the context {} does not lead to {name}", saved.access.context)),
+            _ => note(format_args!(
+                "warning: the context {} does not lead to {name}",
+                saved.access.context
+            )),
         }
     }
-    note(format_args!("no other cluster is available for requests, so {} calls itself", target.name));
+    note(format_args!(
+        "no other cluster is available for requests, so {} calls itself",
+        target.name
+    ));
     None
 }
 
@@ -188,25 +284,39 @@ async fn check_servers(
     deployment: &Value,
     values: &Value,
 ) -> Result<(), Failure> {
-    target.progress.step(format_args!("checking that pods in {} reach the federation servers", target.name));
+    target.progress.step(format_args!(
+        "checking that pods in {} reach the federation servers",
+        target.name
+    ));
     probe.start(deployment, &target.progress).await?;
     if target.arguments.chart.skipped.contains(&Check::Servers) {
         return Ok(());
     }
-    if ["/httpProxy/url", "/httpProxy/existingSecret"].iter().any(|key| !values.text(key).is_empty()) {
-        note("the check servers is skipped, because only the agents and gateways use the HTTP proxy");
+    if ["/httpProxy/url", "/httpProxy/existingSecret"]
+        .iter()
+        .any(|key| !values.text(key).is_empty())
+    {
+        note(
+            "the check servers is skipped, because only the agents and gateways use the HTTP proxy",
+        );
         return Ok(());
     }
-    let servers: Vec<String> =
-        values.list("/servers").iter().map(|server| server.text("").to_owned()).collect();
+    let servers: Vec<String> = values
+        .list("/servers")
+        .iter()
+        .map(|server| server.text("").to_owned())
+        .collect();
     let attempts: Vec<Attempt> = probe.run(&["connect"], &servers).await?;
     let errors = servers
         .iter()
         .zip(attempts)
         .filter_map(|(server, attempt)| Some(format!("{server} ({})", attempt.error?)));
     let errors: Vec<String> = errors.collect();
-    let cause =
-        format!("pods in {} cannot reach the federation server at {}", target.name, errors.join(", "));
+    let cause = format!(
+        "pods in {} cannot reach the federation server at {}",
+        target.name,
+        errors.join(", ")
+    );
     if errors.len() == servers.len() {
         return Err(Check::Servers.failed(problem(
             cause,
@@ -223,7 +333,10 @@ async fn check_servers(
 impl Report for Joined {
     fn to_text(&self) -> String {
         let mut text = self.results.describe();
-        text.push_str(&format!("{} has joined the clusterset {}\n", self.cluster, self.clusterset));
+        text.push_str(&format!(
+            "{} has joined the clusterset {}\n",
+            self.cluster, self.clusterset
+        ));
         if !self.inbound {
             text.push_str("It has no inbound address (--no-inbound). Clusters without one, and virtual machines, reach it only through --relays\n");
         }

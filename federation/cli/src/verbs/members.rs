@@ -35,11 +35,16 @@ pub struct MemberRow {
 }
 
 /// Runs a subcommand; lists the servers if there is none.
-pub async fn run(client: &Client, command: Option<MembersCommand>, output: Format) -> Result<(), Failure> {
+pub async fn run(
+    client: &Client,
+    command: Option<MembersCommand>,
+    output: Format,
+) -> Result<(), Failure> {
     match command {
-        None | Some(MembersCommand::List) => {
-            print(&MemberList::from(client.call(client.admin.members()).await?), output)
-        }
+        None | Some(MembersCommand::List) => print(
+            &MemberList::from(client.call(client.admin.members()).await?),
+            output,
+        ),
         Some(command) => print(&change(client, command).await?, output),
     }
 }
@@ -75,7 +80,10 @@ impl Report for MemberList {
                 member.role.to_owned(),
                 member.api.clone(),
                 member.raft.clone(),
-                member.matched_index.map(|index| index.to_string()).unwrap_or_default(),
+                member
+                    .matched_index
+                    .map(|index| index.to_string())
+                    .unwrap_or_default(),
             ]);
         }
         table.to_text()

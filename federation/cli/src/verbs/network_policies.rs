@@ -15,22 +15,25 @@ use crate::output::write;
 use crate::setup::AGENT;
 use crate::setup::agent::setting;
 
-const KINDS: &str = "services,pods,networkpolicies.networking.k8s.io,serviceexports.multicluster.x-k8s.io";
+const KINDS: &str =
+    "services,pods,networkpolicies.networking.k8s.io,serviceexports.multicluster.x-k8s.io";
 
 pub(super) async fn run(
     connection: &ConnectionArgs,
     arguments: &NetworkPoliciesArgs,
     output: Format,
 ) -> Result<(), Failure> {
-    let (name, system) = (arguments.namespace.as_str(), &arguments.cluster.system_namespace);
+    let (name, system) = (
+        arguments.namespace.as_str(),
+        &arguments.cluster.system_namespace,
+    );
     let cluster = Cluster::open(arguments.cluster.context.as_deref(), system).await?;
     let (of_namespace, objects) = (["namespace", name], [KINDS, "--namespace", name]);
     let (namespace, objects) = tokio::try_join!(cluster.get(&of_namespace), cluster.get(&objects))?;
     let Some(namespace) = namespace.first() else {
         let cause = format!("{} has no namespace {name}", cluster.context);
-        return Err(
-            Failure::new(Kind::NotFound, cause).hint("create it, or select another cluster with --context")
-        );
+        return Err(Failure::new(Kind::NotFound, cause)
+            .hint("create it, or select another cluster with --context"));
     };
     let remote_gateways = if has_proxies(namespace, &objects) {
         let view = Client::connect(connection).await?.catalog(None).await?.view;
@@ -42,8 +45,8 @@ pub(super) async fn run(
     let import_ports = import_ports(&cluster, &agent, &arguments.imports).await?;
     let has_host_agents =
         of_kind(&agent, "Deployment").any(|agent| agent.is_true("/spec/template/spec/hostNetwork"));
-    let network =
-        of_kind(&agent, "ConfigMap").find_map(|it| setting(it, "network").or_else(|| setting(it, "cluster")));
+    let network = of_kind(&agent, "ConfigMap")
+        .find_map(|it| setting(it, "network").or_else(|| setting(it, "cluster")));
     let network = network.unwrap_or_default();
     let needs = Needs {
         namespace: name,
@@ -56,8 +59,13 @@ pub(super) async fn run(
     };
     let mut policies = needs.policies();
     // A policy of a direction that is open would close it.
-    policies.retain(|policy| arguments.all || is_denied(&objects, policy.text("/spec/policyTypes/0")));
-    if !arguments.all && !["Ingress", "Egress"].iter().any(|direction| is_denied(&objects, direction)) {
+    policies
+        .retain(|policy| arguments.all || is_denied(&objects, policy.text("/spec/policyTypes/0")));
+    if !arguments.all
+        && !["Ingress", "Egress"]
+            .iter()
+            .any(|direction| is_denied(&objects, direction))
+    {
         let cause = format!(
             "{name} has no default deny, so these policies would deny all other connections of its pods"
         );
@@ -65,10 +73,15 @@ pub(super) async fn run(
             .hint("add --all if you apply them together with a default deny"));
     }
     let text = match output {
-        Format::Json => json!({"apiVersion": "v1", "kind": "List", "items": policies}).to_string() + "\n",
+        Format::Json => {
+            json!({"apiVersion": "v1", "kind": "List", "items": policies}).to_string() + "\n"
+        }
         Format::Table => {
-            let documents: Result<Vec<_>, _> = policies.iter().map(serde_saphyr::to_string).collect();
-            documents.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?.join("---\n")
+            let documents: Result<Vec<_>, _> =
+                policies.iter().map(serde_saphyr::to_string).collect();
+            documents
+                .map_err(|error| Failure::new(Kind::Refused, error.to_string()))?
+                .join("---\n")
         }
     };
     write(text.as_bytes())
@@ -76,12 +89,12 @@ pub(super) async fn run(
 
 /// Whether another policy isolates all pods in this direction.
 fn is_denied(objects: &[Value], direction: &str) -> bool {
-    of_kind(objects, "NetworkPolicy").filter(|policy| !policy.name().starts_with(rules::PREFIX)).any(
-        |policy| {
+    of_kind(objects, "NetworkPolicy")
+        .filter(|policy| !policy.name().starts_with(rules::PREFIX))
+        .any(|policy| {
             policy.at("/spec/podSelector") == &json!({})
                 && policy.list("/spec/policyTypes").contains(&direction.into())
-        },
-    )
+        })
 }
 
 /// The ports on which the local east-west gateways listen for these imports; for all imports if there are none.
@@ -91,7 +104,10 @@ async fn import_ports(
     imports: &[ServiceId],
 ) -> Result<Vec<Value>, Failure> {
     let Some((first, last)) = port_range(agent) else {
-        let cause = format!("no agent is installed in the namespace {}", cluster.namespace);
+        let cause = format!(
+            "no agent is installed in the namespace {}",
+            cluster.namespace
+        );
         return Err(Failure::new(Kind::NotFound, cause)
             .hint("select another cluster or namespace with --context and --system-namespace"));
     };
@@ -104,13 +120,25 @@ async fn import_ports(
     for import in imports {
         let selector = format!("multicluster.kubernetes.io/service-name={}", import.name);
         let slices = cluster
-            .get(&["endpointslices", "--namespace", import.namespace.as_str(), "-l", &selector])
+            .get(&[
+                "endpointslices",
+                "--namespace",
+                import.namespace.as_str(),
+                "-l",
+                &selector,
+            ])
             .await?;
-        let mut found: Vec<&Value> = slices.iter().flat_map(|slice| slice.list("/ports")).collect();
+        let mut found: Vec<&Value> = slices
+            .iter()
+            .flat_map(|slice| slice.list("/ports"))
+            .collect();
         found.retain(|port| (first..=last).contains(&port.number("/port")));
         // A rule without ports would allow all imports.
         if found.is_empty() {
-            let cause = format!("the east-west gateways of {} have no port for {import}", cluster.context);
+            let cause = format!(
+                "the east-west gateways of {} have no port for {import}",
+                cluster.context
+            );
             return Err(Failure::new(Kind::NotFound, cause)
                 .hint("name an import that is not headless and has a connected exporter: isthmus services"));
         }
@@ -125,7 +153,8 @@ async fn import_ports(
 }
 
 fn port_range(agent: &[Value]) -> Option<(u64, u64)> {
-    let (first, last) =
-        of_kind(agent, "ConfigMap").find_map(|it| setting(it, "egress_ports"))?.split_once('-')?;
+    let (first, last) = of_kind(agent, "ConfigMap")
+        .find_map(|it| setting(it, "egress_ports"))?
+        .split_once('-')?;
     first.parse().ok().zip(last.parse().ok())
 }

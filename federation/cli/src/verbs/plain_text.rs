@@ -78,23 +78,39 @@ struct PodIp {
 /// Asks the agent of the cluster, and the API server for the names of pods.
 pub async fn fetch(cluster: &KubectlArgs) -> Result<PlainText, Failure> {
     let mut connections: Vec<Connection> = Vec::new();
-    for (_, page) in
-        kubectl::Agent::new(cluster).pages("plain-text").await.map_err(authz::explain_missing_page)?
+    for (_, page) in kubectl::Agent::new(cluster)
+        .pages("plain-text")
+        .await
+        .map_err(authz::explain_missing_page)?
     {
-        connections.append(&mut serde_json::from_str(&page).map_err(|error| proxy::other_version(&error))?);
+        connections.append(
+            &mut serde_json::from_str(&page).map_err(|error| proxy::other_version(&error))?,
+        );
     }
     // A sidecar can have reported to several replicas.
-    connections
-        .sort_by(|a, b| (&a.client, &a.pod, a.port, a.seconds).cmp(&(&b.client, &b.pod, b.port, b.seconds)));
+    connections.sort_by(|a, b| {
+        (&a.client, &a.pod, a.port, a.seconds).cmp(&(&b.client, &b.pod, b.port, b.seconds))
+    });
     connections.dedup_by(|a, b| (&a.client, &a.pod, a.port) == (&b.client, &b.pod, b.port));
     let mut found = PlainText(connections);
     if !found.0.is_empty() {
-        let pods = kubectl::run(cluster.context.as_deref(), &["get", "pods", "-A", "-o", "json"]).await?;
-        let Pods { items } = serde_json::from_str(&pods).map_err(|error| proxy::other_version(&error))?;
-        let names = items.iter().filter(|pod| !pod.spec.host_network).flat_map(|pod| {
-            let name = format!("{}/{}", pod.metadata.namespace, pod.metadata.name);
-            pod.status.pod_ips.iter().map(move |ip| (ip.ip.as_str(), name.clone()))
-        });
+        let pods = kubectl::run(
+            cluster.context.as_deref(),
+            &["get", "pods", "-A", "-o", "json"],
+        )
+        .await?;
+        let Pods { items } =
+            serde_json::from_str(&pods).map_err(|error| proxy::other_version(&error))?;
+        let names = items
+            .iter()
+            .filter(|pod| !pod.spec.host_network)
+            .flat_map(|pod| {
+                let name = format!("{}/{}", pod.metadata.namespace, pod.metadata.name);
+                pod.status
+                    .pod_ips
+                    .iter()
+                    .map(move |ip| (ip.ip.as_str(), name.clone()))
+            });
         let names: BTreeMap<&str, String> = names.collect();
         for connection in &mut found.0 {
             connection.client_pod = names.get(connection.client.as_str()).cloned();
@@ -113,7 +129,14 @@ impl PlainText {
     /// Warnings about the clients that the PeerAuthentications in manifests would refuse.
     pub fn refused_by(&self, analysis: &Analysis) -> Vec<Problem> {
         let problem = |connection: &Connection| {
-            let Connection { namespace, labels, port, seconds, pod, .. } = connection;
+            let Connection {
+                namespace,
+                labels,
+                port,
+                seconds,
+                pod,
+                ..
+            } = connection;
             analysis.requires_mtls(namespace, labels, *port).then(|| {
                 let message = format!(
                     "sends plaintext to port {port} of {namespace} (pod {pod}), which would be denied; its last connection was {} ago. \
@@ -130,7 +153,8 @@ impl PlainText {
 impl Report for PlainText {
     fn to_text(&self) -> String {
         if self.0.is_empty() {
-            return "No client sent plaintext to a pod with a sidecar within the last hour.\n".to_owned();
+            return "No client sent plaintext to a pod with a sidecar within the last hour.\n"
+                .to_owned();
         }
         let mut table = Table::new(&["CLIENT", "NAMESPACE", "POD", "PORT", "LAST CONNECTION"]);
         for connection in &self.0 {
@@ -139,7 +163,10 @@ impl Report for PlainText {
                 connection.namespace.clone(),
                 connection.pod.clone(),
                 connection.port.to_string(),
-                format!("{} ago", format_age(connection.seconds.saturating_mul(1_000))),
+                format!(
+                    "{} ago",
+                    format_age(connection.seconds.saturating_mul(1_000))
+                ),
             ]);
         }
         table.to_text()

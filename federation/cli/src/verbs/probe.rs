@@ -65,14 +65,25 @@ pub(super) async fn run(command: ProbeCommand) -> Result<(), Failure> {
         ProbeCommand::Serve => return serve(PORT).await.map_err(Failure::from_io),
         ProbeCommand::Call { wait, hosts } => {
             serde_json::json!(
-                join_all(hosts.iter().map(|host| call_until(host, Duration::from_secs(wait)))).await
+                join_all(
+                    hosts
+                        .iter()
+                        .map(|host| call_until(host, Duration::from_secs(wait)))
+                )
+                .await
             )
         }
         ProbeCommand::Connect { addresses } => {
             let connect = async |address| {
                 let connected = timed(TcpStream::connect(address)).await;
-                let destination = connected.as_ref().ok().and_then(|(stream, _)| destination::read(stream));
-                Connection { attempt: attempt(connected.map(|(_, time)| time)), destination }
+                let destination = connected
+                    .as_ref()
+                    .ok()
+                    .and_then(|(stream, _)| destination::read(stream));
+                Connection {
+                    attempt: attempt(connected.map(|(_, time)| time)),
+                    destination,
+                }
             };
             serde_json::json!(join_all(addresses.iter().map(connect)).await)
         }
@@ -82,9 +93,15 @@ pub(super) async fn run(command: ProbeCommand) -> Result<(), Failure> {
 
 async fn serve(port: u16) -> io::Result<()> {
     // The first address accepts both families, unless the node has no IPv6.
-    let addresses: [SocketAddr; 2] =
-        [(Ipv6Addr::UNSPECIFIED, port).into(), (Ipv4Addr::UNSPECIFIED, port).into()];
-    serve_on(TcpListener::bind(&addresses[..]).await?, UdpSocket::bind(&addresses[..]).await?).await
+    let addresses: [SocketAddr; 2] = [
+        (Ipv6Addr::UNSPECIFIED, port).into(),
+        (Ipv4Addr::UNSPECIFIED, port).into(),
+    ];
+    serve_on(
+        TcpListener::bind(&addresses[..]).await?,
+        UdpSocket::bind(&addresses[..]).await?,
+    )
+    .await
 }
 
 async fn serve_on(listener: TcpListener, socket: UdpSocket) -> io::Result<()> {
@@ -107,13 +124,22 @@ async fn answer(mut stream: TcpStream) -> io::Result<()> {
             stream.write_all(&[&identity[..], b"\n"].concat()).await?;
             continue;
         }
-        let mut rest = vec![0; message.last_chunk().map_or(0, |length| u16::from_be_bytes(*length).into())];
+        let mut rest = vec![
+            0;
+            message
+                .last_chunk()
+                .map_or(0, |length| u16::from_be_bytes(*length).into())
+        ];
         stream.read_exact(&mut rest).await?;
         let bytes = [&message[..], &rest].concat();
         let header = Header::try_from(bytes.as_slice()).map_err(io::Error::other)?;
-        let tls = header.tlvs().flatten().find(|record| record.kind == u8::from(Type::SSL));
-        identity =
-            tls.and_then(|tls| Some(tls.value.get(BEFORE_COMMON_NAME..)?.to_vec())).unwrap_or_default();
+        let tls = header
+            .tlvs()
+            .flatten()
+            .find(|record| record.kind == u8::from(Type::SSL));
+        identity = tls
+            .and_then(|tls| Some(tls.value.get(BEFORE_COMMON_NAME..)?.to_vec()))
+            .unwrap_or_default();
     }
 }
 
@@ -131,17 +157,34 @@ async fn call_until(host: &str, wait: Duration) -> Calls {
 
 async fn call(host: &str, port: u16) -> Calls {
     let lookup = async {
-        lookup_host((host, port)).await?.next().ok_or_else(|| io::Error::other("the name has no address"))
+        lookup_host((host, port))
+            .await?
+            .next()
+            .ok_or_else(|| io::Error::other("the name has no address"))
     };
     let (address, lookup_time) = match timed(lookup).await {
         Ok(found) => found,
-        Err(error) => return Calls { dns: attempt(Err(error)), ..Calls::default() },
+        Err(error) => {
+            return Calls {
+                dns: attempt(Err(error)),
+                ..Calls::default()
+            };
+        }
     };
     let mut identity = String::new();
     let tcp = attempt(ping_tcp(address, &mut identity).await);
     // Each lost datagram costs a timeout.
-    let udp = if tcp.error.is_none() { attempt(ping_udp(address).await) } else { Attempt::default() };
-    Calls { dns: attempt(Ok(lookup_time)), tcp, udp, identity: identity.trim().to_owned() }
+    let udp = if tcp.error.is_none() {
+        attempt(ping_udp(address).await)
+    } else {
+        Attempt::default()
+    };
+    Calls {
+        dns: attempt(Ok(lookup_time)),
+        tcp,
+        udp,
+        identity: identity.trim().to_owned(),
+    }
 }
 
 async fn ping_tcp(address: SocketAddr, identity: &mut String) -> io::Result<Duration> {
@@ -158,7 +201,12 @@ async fn ping_tcp(address: SocketAddr, identity: &mut String) -> io::Result<Dura
 }
 
 async fn ping_udp(address: SocketAddr) -> io::Result<Duration> {
-    let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await?;
+    let socket = UdpSocket::bind(if address.is_ipv4() {
+        "0.0.0.0:0"
+    } else {
+        "[::]:0"
+    })
+    .await?;
     socket.connect(address).await?;
     median(async || {
         socket.send(PING).await?;
@@ -186,8 +234,14 @@ async fn timed<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<(T, D
 
 fn attempt(result: io::Result<Duration>) -> Attempt {
     match result {
-        Ok(time) => Attempt { micros: Some(time.as_micros().try_into().unwrap_or(u32::MAX)), error: None },
-        Err(error) => Attempt { micros: None, error: Some(error.to_string()) },
+        Ok(time) => Attempt {
+            micros: Some(time.as_micros().try_into().unwrap_or(u32::MAX)),
+            error: None,
+        },
+        Err(error) => Attempt {
+            micros: None,
+            error: Some(error.to_string()),
+        },
     }
 }
 
@@ -197,8 +251,10 @@ mod tests {
 
     #[tokio::test]
     async fn probe_without_a_gateway_answers_without_an_identity() {
-        let (listener, socket) =
-            (TcpListener::bind("127.0.0.1:0").await.unwrap(), UdpSocket::bind("127.0.0.1:0").await.unwrap());
+        let (listener, socket) = (
+            TcpListener::bind("127.0.0.1:0").await.unwrap(),
+            UdpSocket::bind("127.0.0.1:0").await.unwrap(),
+        );
         let (tcp, udp) = (listener.local_addr().unwrap(), socket.local_addr().unwrap());
         let server = tokio::spawn(serve_on(listener, socket));
         let mut identity = "unset".to_owned();

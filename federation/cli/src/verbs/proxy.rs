@@ -15,7 +15,9 @@ const ADMIN_PORT: u16 = 15_000;
 /// Runs a subcommand.
 pub async fn run(command: ProxyCommand, output: Format) -> Result<(), Failure> {
     match command {
-        ProxyCommand::Status { cluster } => print(&status(&kubectl::Agent::new(&cluster)).await?, output),
+        ProxyCommand::Status { cluster } => {
+            print(&status(&kubectl::Agent::new(&cluster)).await?, output)
+        }
         ProxyCommand::Config { pod, section } => {
             let path = match section {
                 None => "/config_dump?include_eds",
@@ -26,12 +28,27 @@ pub async fn run(command: ProxyCommand, output: Format) -> Result<(), Failure> {
                 Some(Section::Secrets) => "/certs",
             };
             let admin = admin(&pod).await?;
-            write(request(reqwest::Method::GET, &admin, path).await?.as_bytes())
+            write(
+                request(reqwest::Method::GET, &admin, path)
+                    .await?
+                    .as_bytes(),
+            )
         }
         ProxyCommand::LogLevel { pod, level } => {
             let admin = admin(&pod).await?;
-            request(reqwest::Method::POST, &admin, &format!("/logging?level={level}")).await?;
-            write(format!("The log level of {}/{} is {level}\n", pod.namespace, pod.pod).as_bytes())
+            request(
+                reqwest::Method::POST,
+                &admin,
+                &format!("/logging?level={level}"),
+            )
+            .await?;
+            write(
+                format!(
+                    "The log level of {}/{} is {level}\n",
+                    pod.namespace, pod.pod
+                )
+                .as_bytes(),
+            )
         }
     }
 }
@@ -117,41 +134,87 @@ pub(super) async fn status(agent: &kubectl::Agent<'_>) -> Result<Proxies, Failur
         agents: Vec::new(),
     };
     for (name, page) in agent.pages("status").await? {
-        let AgentStatus { xds, ambient_pods_to_replace, kubernetes, replica } =
-            serde_json::from_str(&page).map_err(|error| other_version(&error))?;
-        let alone = || ReplicaStatus { role: "leader".to_owned(), reaches_leader: true };
-        let ReplicaStatus { role, reaches_leader } = replica.unwrap_or_else(alone);
+        let AgentStatus {
+            xds,
+            ambient_pods_to_replace,
+            kubernetes,
+            replica,
+        } = serde_json::from_str(&page).map_err(|error| other_version(&error))?;
+        let alone = || ReplicaStatus {
+            role: "leader".to_owned(),
+            reaches_leader: true,
+        };
+        let ReplicaStatus {
+            role,
+            reaches_leader,
+        } = replica.unwrap_or_else(alone);
         if role != "follower" {
             all.pods_without_sidecar = kubernetes.pods_without_sidecar;
             all.ambient_pods_to_replace = ambient_pods_to_replace;
         }
-        all.agents.push(Agent { name: name.clone(), role, reaches_leader, proxies: xds.len() });
-        all.proxies.extend(xds.into_iter().map(|proxy| Proxy { agent: name.clone(), ..proxy }));
+        all.agents.push(Agent {
+            name: name.clone(),
+            role,
+            reaches_leader,
+            proxies: xds.len(),
+        });
+        all.proxies.extend(xds.into_iter().map(|proxy| Proxy {
+            agent: name.clone(),
+            ..proxy
+        }));
     }
     all.proxies.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(all)
 }
 
 pub(super) fn other_version(error: &serde_json::Error) -> Failure {
-    Failure::new(Kind::Refused, format!("the agent has another version: {error}"))
+    Failure::new(
+        Kind::Refused,
+        format!("the agent has another version: {error}"),
+    )
 }
 
 async fn admin(pod: &PodArgs) -> Result<ForwardedPort, Failure> {
     kubectl::forward(pod.context.as_deref(), &pod.namespace, &pod.pod, ADMIN_PORT).await
 }
 
-async fn request(method: reqwest::Method, admin: &ForwardedPort, path: &str) -> Result<String, Failure> {
+async fn request(
+    method: reqwest::Method,
+    admin: &ForwardedPort,
+    path: &str,
+) -> Result<String, Failure> {
     let failed = |error: reqwest::Error| {
-        Failure::new(Kind::Unreachable, format!("the pod has no sidecar, or it does not respond: {error}"))
+        Failure::new(
+            Kind::Unreachable,
+            format!("the pod has no sidecar, or it does not respond: {error}"),
+        )
     };
-    let client = reqwest::Client::builder().no_proxy().build().map_err(failed)?;
-    let response = client.request(method, format!("http://{}{path}", admin.address)).send().await;
-    response.and_then(reqwest::Response::error_for_status).map_err(failed)?.text().await.map_err(failed)
+    let client = reqwest::Client::builder()
+        .no_proxy()
+        .build()
+        .map_err(failed)?;
+    let response = client
+        .request(method, format!("http://{}{path}", admin.address))
+        .send()
+        .await;
+    response
+        .and_then(reqwest::Response::error_for_status)
+        .map_err(failed)?
+        .text()
+        .await
+        .map_err(failed)
 }
 
 impl Report for Proxies {
     fn to_text(&self) -> String {
-        let mut table = Table::new(&["PROXY", "VERSION", "SYNCED", "CONNECTED", "REJECTED", "LAST ERROR"]);
+        let mut table = Table::new(&[
+            "PROXY",
+            "VERSION",
+            "SYNCED",
+            "CONNECTED",
+            "REJECTED",
+            "LAST ERROR",
+        ]);
         for proxy in &self.proxies {
             table.row([
                 proxy.name.clone(),
@@ -163,9 +226,18 @@ impl Report for Proxies {
             ]);
         }
         let mut agents = Table::new(&["AGENT", "ROLE", "PROXIES"]);
-        for Agent { name, role, reaches_leader, proxies } in &self.agents {
-            let role =
-                if *reaches_leader { role.replace('_', " ") } else { format!("{role}, reaches no leader") };
+        for Agent {
+            name,
+            role,
+            reaches_leader,
+            proxies,
+        } in &self.agents
+        {
+            let role = if *reaches_leader {
+                role.replace('_', " ")
+            } else {
+                format!("{role}, reaches no leader")
+            };
             agents.row([name.clone(), role, proxies.to_string()]);
         }
         let mut text = format!("{}\n{}", table.to_text(), agents.to_text());
@@ -176,8 +248,10 @@ impl Report for Proxies {
         }
         for pod in &self.pods_without_sidecar {
             // Writing to a String cannot fail.
-            let _ =
-                writeln!(text, "{pod} has no sidecar, because it started before it was labeled: restart it");
+            let _ = writeln!(
+                text,
+                "{pod} has no sidecar, because it started before it was labeled: restart it"
+            );
         }
         text
     }

@@ -45,20 +45,34 @@ pub struct Rehearsal {
 
 /// Runs a rehearsal. Undrains the cluster in any case.
 pub async fn rehearse(client: &Client, arguments: &RehearseArgs) -> Result<Rehearsal, Failure> {
-    let RehearseArgs { cluster, check, over, hold, failures, slowest } = arguments;
-    let limits = Limits { failures: *failures, slowest: slowest.map(Duration::from_millis) };
+    let RehearseArgs {
+        cluster,
+        check,
+        over,
+        hold,
+        failures,
+        slowest,
+    } = arguments;
+    let limits = Limits {
+        failures: *failures,
+        slowest: slowest.map(Duration::from_millis),
+    };
     ensure_not_drained(client, cluster).await?;
     let mut log = CheckLog::new(limits);
     check_during(&mut log, BEFORE, check, sleep(BASELINE)).await;
     if let Some(reason) = log.abort_reason() {
-        return Err(Failure::new(Kind::Refused, format!("{reason} before the drain started"))
-            .hint("fix the check or the application, then retry"));
+        return Err(
+            Failure::new(Kind::Refused, format!("{reason} before the drain started"))
+                .hint("fix the check or the application, then retry"),
+        );
     }
 
     let drain = async {
         let drained = drain_with_expiry(client, cluster, *over, *hold).await;
         if drained.is_ok() {
-            note(format_args!("cluster {cluster} is drained; holding for {hold} s"));
+            note(format_args!(
+                "cluster {cluster} is drained; holding for {hold} s"
+            ));
             sleep(Duration::from_secs(*hold)).await;
         }
         drained
@@ -81,15 +95,34 @@ pub async fn rehearse(client: &Client, arguments: &RehearseArgs) -> Result<Rehea
     if immediately {
         note(format_args!("undraining cluster {cluster} immediately"));
     }
-    let request = Request::new(cluster.clone(), Traffic::ALL, if immediately { 0 } else { *over });
-    let undrain =
-        async { drain::wait(client, &request, drain::start(client, &request).await?, Wait::Moved).await };
-    check_until_done(&mut log, RESTORING, check, undrain).await.map_err(|failure| {
-        failure.hint(format!("cluster {cluster} may still be drained; run: isthmus undrain {cluster}"))
-    })?;
+    let request = Request::new(
+        cluster.clone(),
+        Traffic::ALL,
+        if immediately { 0 } else { *over },
+    );
+    let undrain = async {
+        drain::wait(
+            client,
+            &request,
+            drain::start(client, &request).await?,
+            Wait::Moved,
+        )
+        .await
+    };
+    check_until_done(&mut log, RESTORING, check, undrain)
+        .await
+        .map_err(|failure| {
+            failure.hint(format!(
+                "cluster {cluster} may still be drained; run: isthmus undrain {cluster}"
+            ))
+        })?;
     drained.transpose()?;
     let aborted = log.abort_reason().map(|reason| reason.to_string());
-    Ok(Rehearsal { cluster: cluster.to_string(), aborted, phases: log.phases() })
+    Ok(Rehearsal {
+        cluster: cluster.to_string(),
+        aborted,
+        phases: log.phases(),
+    })
 }
 
 /// Drains the cluster, and waits for the last step. Times are in seconds.
@@ -111,7 +144,9 @@ async fn drain_with_expiry(
         }
         started => started?,
     };
-    drain::wait(client, &request, revision, Wait::Moved).await.map(drop)
+    drain::wait(client, &request, revision, Wait::Moved)
+        .await
+        .map(drop)
 }
 
 /// Fails if the cluster is drained already, since the rehearsal would end that drain.
@@ -120,12 +155,15 @@ async fn ensure_not_drained(client: &Client, cluster: &ClusterId) -> Result<(), 
     match view.clusters.get(cluster).map(|found| found.traffic) {
         Some(Traffic::ALL) => Ok(()),
         Some(traffic) => {
-            let cause = format!("cluster {cluster} is being drained ({traffic} of its normal traffic)");
+            let cause =
+                format!("cluster {cluster} is being drained ({traffic} of its normal traffic)");
             Err(Failure::new(Kind::Refused, cause)
                 .hint(format!("undrain it first: isthmus undrain {cluster}")))
         }
-        None => Err(Failure::new(Kind::NotFound, format!("no cluster named {cluster}"))
-            .hint("list clusters: isthmus clusters")),
+        None => Err(
+            Failure::new(Kind::NotFound, format!("no cluster named {cluster}"))
+                .hint("list clusters: isthmus clusters"),
+        ),
     }
 }
 
@@ -169,9 +207,16 @@ async fn run_check(log: &mut CheckLog, phase: &'static str, check: &str) {
     let started = Instant::now();
     let mut command = Command::new("sh");
     command.arg("-c").arg(check).kill_on_drop(true);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     let status = timeout(CHECK_TIMEOUT, command.status()).await;
-    log.record(phase, matches!(status, Ok(Ok(status)) if status.success()), started.elapsed());
+    log.record(
+        phase,
+        matches!(status, Ok(Ok(status)) if status.success()),
+        started.elapsed(),
+    );
     sleep(CHECK_INTERVAL).await;
 }
 
@@ -181,8 +226,10 @@ impl Rehearsal {
         match &self.aborted {
             None => Ok(()),
             Some(reason) => {
-                let cause =
-                    format!("rehearsal aborted: {reason}; cluster {} is undrained again", self.cluster);
+                let cause = format!(
+                    "rehearsal aborted: {reason}; cluster {} is undrained again",
+                    self.cluster
+                );
                 Err(Failure::new(Kind::Refused, cause))
             }
         }
@@ -207,7 +254,10 @@ impl Report for Rehearsal {
             ]);
         }
         let result = match &self.aborted {
-            None => format!("Rehearsal passed: cluster {} can be drained.\n", self.cluster),
+            None => format!(
+                "Rehearsal passed: cluster {} can be drained.\n",
+                self.cluster
+            ),
             Some(reason) => format!("Rehearsal aborted: {reason}.\n"),
         };
         format!("{}\n{result}", table.to_text())

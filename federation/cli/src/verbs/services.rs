@@ -54,23 +54,39 @@ pub struct Exporter {
 /// Reads the services; with `all`, also those that no cluster exports any more.
 pub async fn fetch(client: &Client, all: bool) -> Result<ServiceList, Failure> {
     let mut list = report(&client.catalog(None).await?);
-    list.services.retain(|service| all || service.kind.is_some());
+    list.services
+        .retain(|service| all || service.kind.is_some());
     Ok(list)
 }
 
 /// Creates the report from the whole catalog.
 pub fn report(catalog: &CatalogView) -> ServiceList {
-    let services = catalog.services().into_iter().map(|id| row(catalog, id)).collect();
-    ServiceList { revision: catalog.view.revision.0, services }
+    let services = catalog
+        .services()
+        .into_iter()
+        .map(|id| row(catalog, id))
+        .collect();
+    ServiceList {
+        revision: catalog.view.revision.0,
+        services,
+    }
 }
 
 fn row(catalog: &CatalogView, id: &ServiceId) -> ServiceRow {
     let exports = catalog.view.exports.get(id);
     let import = exports.and_then(|exports| Import::merge(exports.values().map(AsRef::as_ref)));
-    let headless = import.as_ref().is_some_and(|import| import.kind == ExportKind::Headless);
-    let vip = if headless { None } else { catalog.view.vips.get(id) };
-    let mut oldest_first: Vec<_> =
-        exports.into_iter().flat_map(|exports| exports.values().map(AsRef::as_ref)).collect();
+    let headless = import
+        .as_ref()
+        .is_some_and(|import| import.kind == ExportKind::Headless);
+    let vip = if headless {
+        None
+    } else {
+        catalog.view.vips.get(id)
+    };
+    let mut oldest_first: Vec<_> = exports
+        .into_iter()
+        .flat_map(|exports| exports.values().map(AsRef::as_ref))
+        .collect();
     oldest_first.sort_by_key(|export| (export.first_seen, export.cluster.clone()));
     let exporter = |export: &Export| Exporter {
         cluster: export.cluster.to_string(),
@@ -85,9 +101,19 @@ fn row(catalog: &CatalogView, id: &ServiceId) -> ServiceRow {
     ServiceRow {
         namespace: id.namespace.to_string(),
         name: id.name.to_string(),
-        kind: import.as_ref().map(|_| if headless { "headless" } else { "clusterset-ip" }),
+        kind: import.as_ref().map(|_| {
+            if headless {
+                "headless"
+            } else {
+                "clusterset-ip"
+            }
+        }),
         vip: vip.map(|vip| vip.v4.to_string()),
-        ports: import.iter().flat_map(|import| &import.ports).map(|port| port.port.to_string()).collect(),
+        ports: import
+            .iter()
+            .flat_map(|import| &import.ports)
+            .map(|port| port.port.to_string())
+            .collect(),
         exporters: oldest_first.into_iter().map(exporter).collect(),
         conflicts: import
             .iter()
@@ -111,14 +137,25 @@ impl Report for ServiceList {
             return "No exported services found. To export a Service, create a ServiceExport with the same name.\n"
                 .to_owned();
         }
-        let mut table = Table::new(&["SERVICE", "VIP", "PORTS", "EXPORTERS (READY)", "SCOPE", "CONFLICTS"]);
+        let mut table = Table::new(&[
+            "SERVICE",
+            "VIP",
+            "PORTS",
+            "EXPORTERS (READY)",
+            "SCOPE",
+            "CONFLICTS",
+        ]);
         for row in &self.services {
             let vip = match (row.kind, &row.vip) {
                 (Some("headless"), _) => "headless".to_owned(),
                 (_, vip) => vip.clone().unwrap_or_default(),
             };
             let exporter = |e: &Exporter| {
-                let mode = if e.mtls == "Gateway" { String::new() } else { format!(" {}", e.mtls) };
+                let mode = if e.mtls == "Gateway" {
+                    String::new()
+                } else {
+                    format!(" {}", e.mtls)
+                };
                 format!("{} {}/{}{mode}", e.cluster, e.ready, e.total)
             };
             let scopes: Vec<String> = row
@@ -130,7 +167,11 @@ impl Report for ServiceList {
                 format!("{}.{}", row.name, row.namespace),
                 vip,
                 row.ports.join(" "),
-                row.exporters.iter().map(exporter).collect::<Vec<_>>().join(", "),
+                row.exporters
+                    .iter()
+                    .map(exporter)
+                    .collect::<Vec<_>>()
+                    .join(", "),
                 if scopes.is_empty() && !row.exporters.is_empty() {
                     "all".to_owned()
                 } else {

@@ -56,11 +56,23 @@ pub async fn fetch(
 }
 
 /// Reads the whole catalog with everything that a simulation of one service or of all uses.
-pub(super) async fn inputs(client: &Client, service: Option<&ServiceId>) -> Result<CatalogView, Failure> {
-    let (catalog, throughput, demand, drains) =
-        tokio::join!(client.catalog(None), client.throughput(None), client.demand(service), client.drains());
+pub(super) async fn inputs(
+    client: &Client,
+    service: Option<&ServiceId>,
+) -> Result<CatalogView, Failure> {
+    let (catalog, throughput, demand, drains) = tokio::join!(
+        client.catalog(None),
+        client.throughput(None),
+        client.demand(service),
+        client.drains()
+    );
     let catalog = catalog?;
-    Ok(CatalogView { throughput, demand: demand?, drains: drains?, ..catalog })
+    Ok(CatalogView {
+        throughput,
+        demand: demand?,
+        drains: drains?,
+        ..catalog
+    })
 }
 
 /// Simulates a scenario for one service or for all. If it has a drain, the drains that are under way complete too.
@@ -73,47 +85,62 @@ pub fn report(
     service: Option<&ServiceId>,
 ) -> Result<Simulation, Failure> {
     if let Some(service) = service.filter(|service| !catalog.view.exports.contains_key(service)) {
-        return Err(Failure::new(Kind::NotFound, format!("no cluster exports {service}"))
-            .hint("list services: isthmus services"));
+        return Err(
+            Failure::new(Kind::NotFound, format!("no cluster exports {service}"))
+                .hint("list services: isthmus services"),
+        );
     }
     let not_found = |unknown: UnknownTarget| {
         Failure::new(Kind::NotFound, unknown.to_string())
             .hint("list existing objects: isthmus clusters, isthmus services")
     };
     let is_selected = |id: &ServiceId| service.is_none_or(|service| service == id);
-    let (drains, others): (Vec<&Event>, Vec<&Event>) =
-        scenario.events().iter().partition(|event| matches!(event, Event::Drained(..)));
+    let (drains, others): (Vec<&Event>, Vec<&Event>) = scenario
+        .events()
+        .iter()
+        .partition(|event| matches!(event, Event::Drained(..)));
     let before = catalog.routing();
     let mut routing = before.clone();
     let mut stranded = BTreeSet::new();
     if !drains.is_empty() {
         // A new drain replaces one of the same scope, so that one does not count as complete.
         let existing = catalog.drains.iter().flatten();
-        let kept =
-            existing.filter(|it| !drains.contains(&&Event::Drained(it.cluster.clone(), it.scope.clone())));
+        let kept = existing
+            .filter(|it| !drains.contains(&&Event::Drained(it.cluster.clone(), it.scope.clone())));
         routing.complete_drains(kept.map(|it| (&it.cluster, &it.scope, &it.drain)));
     }
     let after = routing.after(scenario).map_err(not_found)?;
     // The servers check each drain in the state that all earlier events have left.
     for event in others.iter().chain(&drains).copied() {
         if let Event::Drained(cluster, scope) = event {
-            let clients =
-                routing.stranded_by(cluster, scope).into_iter().filter(|it| is_selected(&it.service));
-            stranded.extend(
-                clients.map(|it| StrandedClient {
-                    service: it.service.to_string(),
-                    from: it.client.to_string(),
-                }),
-            );
+            let clients = routing
+                .stranded_by(cluster, scope)
+                .into_iter()
+                .filter(|it| is_selected(&it.service));
+            stranded.extend(clients.map(|it| StrandedClient {
+                service: it.service.to_string(),
+                from: it.client.to_string(),
+            }));
         }
         routing = routing.after(&event.clone().into()).map_err(not_found)?;
     }
-    let services: Vec<&ServiceId> = catalog.view.exports.keys().filter(|id| is_selected(id)).collect();
-    let routes: Vec<Route<'_>> = services.iter().flat_map(|id| Route::all(&before, &after, id)).collect();
+    let services: Vec<&ServiceId> = catalog
+        .view
+        .exports
+        .keys()
+        .filter(|id| is_selected(id))
+        .collect();
+    let routes: Vec<Route<'_>> = services
+        .iter()
+        .flat_map(|id| Route::all(&before, &after, id))
+        .collect();
     Ok(Simulation {
         scenario: scenario.to_string(),
         revision: catalog.view.revision.0,
-        moves: routes.iter().filter_map(|route| route.change(catalog)).collect(),
+        moves: routes
+            .iter()
+            .filter_map(|route| route.change(catalog))
+            .collect(),
         load: Load::new(&before, &after, &services, &routes),
         stranded: stranded.into_iter().collect(),
         has_only_drains: others.is_empty(),
@@ -123,29 +150,44 @@ pub fn report(
 impl Simulation {
     /// Returns a failure if a service would have no healthy endpoints for a client cluster.
     pub fn to_result(&self) -> Result<(), Failure> {
-        let mut lost: BTreeSet<_> = self.stranded.iter().map(|it| (&it.service, &it.from)).collect();
+        let mut lost: BTreeSet<_> = self
+            .stranded
+            .iter()
+            .map(|it| (&it.service, &it.from))
+            .collect();
         if !self.has_only_drains {
-            lost.extend(self.moves.iter().filter(|it| it.after.is_empty()).map(|it| (&it.service, &it.from)));
+            lost.extend(
+                self.moves
+                    .iter()
+                    .filter(|it| it.after.is_empty())
+                    .map(|it| (&it.service, &it.from)),
+            );
         }
         match lost.len() {
             0 => Ok(()),
-            lost => {
-                Err(Failure::new(Kind::Refused, counted(lost, "route") + " would have no healthy endpoints"))
-            }
+            lost => Err(Failure::new(
+                Kind::Refused,
+                counted(lost, "route") + " would have no healthy endpoints",
+            )),
         }
     }
 }
 
 impl Report for Simulation {
     fn to_text(&self) -> String {
-        let mut text = format!("Scenario: {} (revision {})\n\n", self.scenario, self.revision);
+        let mut text = format!(
+            "Scenario: {} (revision {})\n\n",
+            self.scenario, self.revision
+        );
         text.push_str(&routes::to_text(&self.moves));
         text.push_str(&self.load.to_text());
         if !self.stranded.is_empty() {
             text.push_str("\nClients that would lose their last reliable target for a port:\n");
         }
         for clients in self.stranded.chunk_by(|a, b| a.service == b.service) {
-            let Some(first) = clients.first() else { continue };
+            let Some(first) = clients.first() else {
+                continue;
+            };
             let names: Vec<&str> = clients.iter().map(|client| client.from.as_str()).collect();
             text.push_str(&format!("  {} from {}\n", first.service, names.join(", ")));
         }

@@ -69,10 +69,17 @@ pub async fn save(client: &Client, file: &Path) -> Result<BackupSummary, Failure
     temporary_path.push(".part");
     let mut temporary = TemporaryFile::create(temporary_path.into())?;
     let path = &temporary.path;
-    let write =
-        |piece: &[u8]| temporary.file.write_all(piece).map_err(|error| io_failure("write", path, &error));
+    let write = |piece: &[u8]| {
+        temporary
+            .file
+            .write_all(piece)
+            .map_err(|error| io_failure("write", path, &error))
+    };
     client.stream(client.admin.backup(write)).await?;
-    temporary.file.sync_all().map_err(|error| io_failure("write", path, &error))?;
+    temporary
+        .file
+        .sync_all()
+        .map_err(|error| io_failure("write", path, &error))?;
     // Verifies that the backup can be read.
     let summary = inspect(path)?;
     // Unlike a rename, a link does not replace a file that was created in the meantime.
@@ -80,7 +87,10 @@ pub async fn save(client: &Client, file: &Path) -> Result<BackupSummary, Failure
         std::io::ErrorKind::AlreadyExists => already_exists(file),
         _ => io_failure("write", file, &error),
     })?;
-    Ok(BackupSummary { file: file.to_owned(), ..summary })
+    Ok(BackupSummary {
+        file: file.to_owned(),
+        ..summary
+    })
 }
 
 /// Reads and verifies a backup.
@@ -93,7 +103,8 @@ pub fn inspect(file: &Path) -> Result<BackupSummary, Failure> {
 pub fn restore(file: &Path, data_dir: &Path) -> Result<Restored, Failure> {
     let (bytes, backup) = read(file)?;
     fs::create_dir_all(data_dir).map_err(|error| io_failure("create", data_dir, &error))?;
-    let mut entries = fs::read_dir(data_dir).map_err(|error| io_failure("read", data_dir, &error))?;
+    let mut entries =
+        fs::read_dir(data_dir).map_err(|error| io_failure("read", data_dir, &error))?;
     if entries.next().is_some() {
         return Err(Failure::new(
             Kind::Refused,
@@ -103,24 +114,39 @@ pub fn restore(file: &Path, data_dir: &Path) -> Result<Restored, Failure> {
     }
     let target = data_dir.join(RESTORE_FILE);
     let mut temporary = TemporaryFile::create(data_dir.join("restore.part"))?;
-    let written = temporary.file.write_all(&bytes).and_then(|()| temporary.file.sync_all());
+    let written = temporary
+        .file
+        .write_all(&bytes)
+        .and_then(|()| temporary.file.sync_all());
     written
         .and_then(|()| fs::rename(&temporary.path, &target))
         .map_err(|error| io_failure("write", &target, &error))?;
-    Ok(Restored { data_dir: data_dir.to_owned(), contents: summarize(file, bytes.len(), &backup) })
+    Ok(Restored {
+        data_dir: data_dir.to_owned(),
+        contents: summarize(file, bytes.len(), &backup),
+    })
 }
 
 fn read(file: &Path) -> Result<(Vec<u8>, Backup), Failure> {
     let mut bytes = Vec::new();
     let opened = File::open(file).map_err(|error| io_failure("read", file, &error))?;
-    opened.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(|error| io_failure("read", file, &error))?;
+    opened
+        .take(MAX_BYTES + 1)
+        .read_to_end(&mut bytes)
+        .map_err(|error| io_failure("read", file, &error))?;
     if bytes.len() as u64 > MAX_BYTES {
-        let cause = format!("{} exceeds the maximum backup size of {MAX_BYTES} bytes", file.display());
+        let cause = format!(
+            "{} exceeds the maximum backup size of {MAX_BYTES} bytes",
+            file.display()
+        );
         return Err(Failure::new(Kind::Usage, cause));
     }
     let backup = Backup::from_bytes(&bytes).map_err(|error| {
-        Failure::new(Kind::Refused, format!("{} {}", file.display(), error_chain(&error)))
-            .hint("create a new backup: isthmus snapshot save FILE")
+        Failure::new(
+            Kind::Refused,
+            format!("{} {}", file.display(), error_chain(&error)),
+        )
+        .hint("create a new backup: isthmus snapshot save FILE")
     })?;
     Ok((bytes, backup))
 }
@@ -130,7 +156,10 @@ fn summarize(file: &Path, bytes: usize, backup: &Backup) -> BackupSummary {
     let cluster = |cluster: &Cluster| ClusterRow {
         id: cluster.id.to_string(),
         trust_domain: cluster.trust_domain.to_string(),
-        exports: state.exports().filter(|export| export.cluster == cluster.id).count(),
+        exports: state
+            .exports()
+            .filter(|export| export.cluster == cluster.id)
+            .count(),
     };
     BackupSummary {
         file: file.to_owned(),
@@ -155,7 +184,12 @@ struct TemporaryFile {
 impl TemporaryFile {
     /// Creates a file that only the current user can read.
     fn create(path: PathBuf) -> Result<Self, Failure> {
-        let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path);
+        let file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&path);
         let file = file.map_err(|error| io_failure("write", &path, &error))?;
         Ok(Self { path, file })
     }
@@ -174,14 +208,21 @@ fn already_exists(file: &Path) -> Failure {
 }
 
 fn io_failure(action: &str, path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(Kind::Usage, format!("cannot {action} {}: {error}", path.display()))
+    Failure::new(
+        Kind::Usage,
+        format!("cannot {action} {}: {error}", path.display()),
+    )
 }
 
 impl Report for BackupSummary {
     fn to_text(&self) -> String {
         let mut table = Table::new(&["CLUSTER", "TRUST DOMAIN", "EXPORTS"]);
         for cluster in &self.clusters {
-            table.row([cluster.id.clone(), cluster.trust_domain.clone(), cluster.exports.to_string()]);
+            table.row([
+                cluster.id.clone(),
+                cluster.trust_domain.clone(),
+                cluster.exports.to_string(),
+            ]);
         }
         format!(
             "File:            {} ({} bytes)\nClusterset:      {}\nRevision:        {}\nCreated:         {}\n\

@@ -105,17 +105,25 @@ pub async fn fetch(client: &Client) -> Result<Status, Failure> {
     let first = client.call(client.admin.status()).await?;
     let members = client.call(client.admin.members()).await?;
     // All at once, because servers that do not respond take seconds.
-    let servers = MemberList::from(members).members.into_iter().map(async |member| {
-        let state = match client.admin.status_of(&member.api).await {
-            Ok(status) if status.server_id == member.id => ServerState::Up(status.into()),
-            Ok(status) => ServerState::Unreachable(format!(
-                "server {} responds at the address of server {}",
-                status.server_id, member.id
-            )),
-            Err(error) => ServerState::Unreachable(client_failure(&error).cause().to_owned()),
-        };
-        ServerRow { id: member.id, role: member.role, api: member.api, state }
-    });
+    let servers = MemberList::from(members)
+        .members
+        .into_iter()
+        .map(async |member| {
+            let state = match client.admin.status_of(&member.api).await {
+                Ok(status) if status.server_id == member.id => ServerState::Up(status.into()),
+                Ok(status) => ServerState::Unreachable(format!(
+                    "server {} responds at the address of server {}",
+                    status.server_id, member.id
+                )),
+                Err(error) => ServerState::Unreachable(client_failure(&error).cause().to_owned()),
+            };
+            ServerRow {
+                id: member.id,
+                role: member.role,
+                api: member.api,
+                state,
+            }
+        });
     Ok(Status::new(first, join_all(servers).await))
 }
 
@@ -151,24 +159,33 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
         answer: match &server.state {
             ServerState::Up(stats) => {
                 let (revision, version) = (stats.revision, stats.version.clone());
-                ServerAnswer::Up { revision, version, disk_full: stats.disk_full }
+                ServerAnswer::Up {
+                    revision,
+                    version,
+                    disk_full: stats.disk_full,
+                }
             }
             ServerState::Unreachable(cause) => ServerAnswer::Unreachable(cause.clone()),
         },
     };
     let expired = first.expired.iter().map(|cluster| ExpiredCluster {
         cluster: cluster.id.clone(),
-        millis: first.leader_unix_millis.saturating_sub(cluster.since_unix_millis),
+        millis: first
+            .leader_unix_millis
+            .saturating_sub(cluster.since_unix_millis),
         exports: cluster.exports,
     });
     let stats = servers.iter().filter_map(|server| match &server.state {
         ServerState::Up(stats) => Some(stats),
         ServerState::Unreachable(_) => None,
     });
-    let disconnected = |agent: &DisconnectedAgent| (agent.cluster.clone(), agent.disconnected_millis);
+    let disconnected =
+        |agent: &DisconnectedAgent| (agent.cluster.clone(), agent.disconnected_millis);
     let stalled = servers.iter().flat_map(|server| match &server.state {
         // A former leader that is cut off takes all others for stalled.
-        ServerState::Up(stats) if first.leader_id == Some(server.id) => stats.stalled_servers.as_slice(),
+        ServerState::Up(stats) if first.leader_id == Some(server.id) => {
+            stats.stalled_servers.as_slice()
+        }
         _ => &[],
     });
     let health = FederationHealth {
@@ -182,20 +199,36 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
             .iter()
             .map(|ending| (ending.what.clone(), ending.remaining_seconds))
             .collect(),
-        shared_cas: first.shared_cas.iter().map(|shared| shared.clusters.clone()).collect(),
-        refused_agents: stats.flat_map(|stats| stats.refused_agents.clone()).collect(),
+        shared_cas: first
+            .shared_cas
+            .iter()
+            .map(|shared| shared.clusters.clone())
+            .collect(),
+        refused_agents: stats
+            .flat_map(|stats| stats.refused_agents.clone())
+            .collect(),
         disconnected_agents: first.disconnected_agents.iter().map(disconnected).collect(),
         // A server of a later release may send other problems.
-        calls: first.calls.iter().filter_map(|calls| calls.clone().try_into().ok()).collect(),
+        calls: first
+            .calls
+            .iter()
+            .filter_map(|calls| calls.clone().try_into().ok())
+            .collect(),
         conflicts: first.conflicting_services,
-        proxies: first.proxy_problems.iter().cloned().map(Into::into).collect(),
+        proxies: first
+            .proxy_problems
+            .iter()
+            .cloned()
+            .map(Into::into)
+            .collect(),
     };
     health.problems().into_iter().map(Finding::from).collect()
 }
 
 /// The problems with the command for the next step, one paragraph each.
 pub(super) fn describe(problems: &[Finding]) -> String {
-    let line = |finding: &Finding| format!("  {}\n    next: {}\n", finding.text, finding.next_command);
+    let line =
+        |finding: &Finding| format!("  {}\n    next: {}\n", finding.text, finding.next_command);
     problems.iter().map(line).collect()
 }
 
@@ -233,7 +266,9 @@ impl Report for Status {
             [] => "All healthy\n\n".to_owned(),
             problems => format!("Needs attention:\n{}\n", describe(problems)),
         };
-        let leader = self.leader.map_or_else(|| "none".to_owned(), |leader| format!("server {leader}"));
+        let leader = self
+            .leader
+            .map_or_else(|| "none".to_owned(), |leader| format!("server {leader}"));
         text.push_str(&format!(
             "Clusterset:  {}\nLeader:      {leader} (term {})\nRevision:    {}\nClusters:    {} ({} connected)\n\
              Exports:     {}\nWatchers:    {}\n\n",
@@ -245,11 +280,17 @@ impl Report for Status {
             self.exports,
             self.watchers,
         ));
-        let headings =
-            ["SERVER", "ROLE", "API", "VERSION", "REVISION", "DISK", "UPTIME", "WATCHERS", "REJECTED"];
+        let headings = [
+            "SERVER", "ROLE", "API", "VERSION", "REVISION", "DISK", "UPTIME", "WATCHERS",
+            "REJECTED",
+        ];
         let mut table = Table::new(&headings);
         for server in &self.servers {
-            let mut cells = vec![server.id.to_string(), server.role.to_owned(), server.api.clone()];
+            let mut cells = vec![
+                server.id.to_string(),
+                server.role.to_owned(),
+                server.api.clone(),
+            ];
             match &server.state {
                 ServerState::Unreachable(_) => {
                     cells.push("unreachable".to_owned());

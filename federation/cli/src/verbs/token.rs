@@ -37,8 +37,17 @@ pub async fn create(
     trust_domain: Option<&TrustDomain>,
     ttl: u64,
 ) -> Result<CreatedToken, Failure> {
-    let created = client.call(client.admin.create_token_with_domain(cluster, trust_domain, ttl)).await?;
-    let has_agent = client.catalog(None).await.is_ok_and(|found| found.view.clusters.contains_key(cluster));
+    let created = client
+        .call(
+            client
+                .admin
+                .create_token_with_domain(cluster, trust_domain, ttl),
+        )
+        .await?;
+    let has_agent = client
+        .catalog(None)
+        .await
+        .is_ok_and(|found| found.view.clusters.contains_key(cluster));
     Ok(CreatedToken {
         cluster: cluster.to_string(),
         token: created.token,
@@ -88,23 +97,38 @@ pub async fn list(client: &Client) -> Result<TokenList, Failure> {
         expires: format_unix_millis(token.expires_unix_millis),
         trust_domain: token.trust_domain,
     };
-    Ok(TokenList { tokens: tokens.into_iter().map(row).collect() })
+    Ok(TokenList {
+        tokens: tokens.into_iter().map(row).collect(),
+    })
 }
 
 /// Revokes the token whose id begins with `id`.
 pub async fn revoke(client: &Client, id: &str) -> Result<RevokedToken, Failure> {
-    Ok(RevokedToken { cluster: client.call(client.admin.revoke_token(id)).await? })
+    Ok(RevokedToken {
+        cluster: client.call(client.admin.revoke_token(id)).await?,
+    })
 }
 
 impl Report for TokenList {
     fn to_text(&self) -> String {
         if self.tokens.is_empty() {
-            return "No join tokens found. To create one: isthmus token create --cluster NAME\n".to_owned();
+            return "No join tokens found. To create one: isthmus token create --cluster NAME\n"
+                .to_owned();
         }
         let mut table = Table::new(&["ID", "CLUSTER", "USED", "EXPIRES"]);
-        for TokenRow { id, cluster, used, expires, trust_domain } in &self.tokens {
-            let cluster =
-                if trust_domain.is_empty() { cluster.clone() } else { format!("{cluster} ({trust_domain})") };
+        for TokenRow {
+            id,
+            cluster,
+            used,
+            expires,
+            trust_domain,
+        } in &self.tokens
+        {
+            let cluster = if trust_domain.is_empty() {
+                cluster.clone()
+            } else {
+                format!("{cluster} ({trust_domain})")
+            };
             let used = if *used { "yes" } else { "no" };
             table.row([id.clone(), cluster, used.to_owned(), expires.clone()]);
         }

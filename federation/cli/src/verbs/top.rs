@@ -38,11 +38,16 @@ struct Row<'a> {
     outbound: Option<Traffic>,
 }
 
-pub(super) async fn run(client: &Client, arguments: &TopArgs, format: Format) -> Result<(), Failure> {
+pub(super) async fn run(
+    client: &Client,
+    arguments: &TopArgs,
+    format: Format,
+) -> Result<(), Failure> {
     let clears = arguments.watch && format == Format::Table && std::io::stdout().is_terminal();
     loop {
         let clusters = client.call(client.admin.graph(arguments.range)).await?;
-        let clusters: Result<Vec<_>, _> = clusters.into_iter().map(TrafficReport::try_from).collect();
+        let clusters: Result<Vec<_>, _> =
+            clusters.into_iter().map(TrafficReport::try_from).collect();
         let clusters = clusters.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
         let top = Top::new(&clusters, arguments);
         let is_open = print_frame(&top, format, clears)?;
@@ -61,10 +66,17 @@ pub(super) async fn run(client: &Client, arguments: &TopArgs, format: Format) ->
 impl<'a> Top<'a> {
     /// Creates the report from the response of a server.
     pub fn new(clusters: &'a [TrafficReport], arguments: &TopArgs) -> Self {
-        let TopArgs { namespace, cluster, .. } = arguments;
+        let TopArgs {
+            namespace, cluster, ..
+        } = arguments;
         let graph = Graph::new(clusters, arguments.grouping, cluster.as_ref());
         let mut rows: Vec<Row<'a>> = if arguments.edges {
-            let row = |((client, node), inbound)| Row { client: Some(client), node, inbound, outbound: None };
+            let row = |((client, node), inbound)| Row {
+                client: Some(client),
+                node,
+                inbound,
+                outbound: None,
+            };
             graph.edges.into_iter().map(row).collect()
         } else {
             let nodes = graph.nodes.into_iter();
@@ -78,8 +90,12 @@ impl<'a> Top<'a> {
                 .collect()
         };
         let is_selected = |node: Node<'_>| {
-            namespace.as_ref().is_none_or(|namespace| node.namespace == namespace.as_str())
-                && cluster.as_ref().is_none_or(|cluster| ["", cluster.as_str()].contains(&node.cluster))
+            namespace
+                .as_ref()
+                .is_none_or(|namespace| node.namespace == namespace.as_str())
+                && cluster
+                    .as_ref()
+                    .is_none_or(|cluster| ["", cluster.as_str()].contains(&node.cluster))
         };
         rows.retain(|row| is_selected(row.node) || row.client.is_some_and(is_selected));
         rows.sort_by_cached_key(|row| {
@@ -112,9 +128,19 @@ impl Report for Top<'_> {
             Some(_) => [&["CLIENT", "SERVER"][..], &figures].concat(),
             None => [&["NAME"][..], &figures, &["OUTBOUND/MIN"]].concat(),
         });
-        for Row { client, node, inbound, outbound } in &self.rows {
+        for Row {
+            client,
+            node,
+            inbound,
+            outbound,
+        } in &self.rows
+        {
             let names = client.iter().chain([node]).map(ToString::to_string);
-            table.row(names.chain(cells(inbound)).chain(outbound.as_ref().map(format_rate)));
+            table.row(
+                names
+                    .chain(cells(inbound))
+                    .chain(outbound.as_ref().map(format_rate)),
+            );
         }
         table.to_text()
     }
@@ -122,16 +148,29 @@ impl Report for Top<'_> {
 
 fn cells(traffic: &Traffic) -> [String; 7] {
     let figures = traffic.figures();
-    let [p50, p95, p99] = figures.latency_micros.map(|all| all.map(format_micros)).unwrap_or_default();
-    let data =
-        Some(figures.bytes_per_second).filter(|bytes| *bytes > 0).map(format_bytes).unwrap_or_default();
+    let [p50, p95, p99] = figures
+        .latency_micros
+        .map(|all| all.map(format_micros))
+        .unwrap_or_default();
+    let data = Some(figures.bytes_per_second)
+        .filter(|bytes| *bytes > 0)
+        .map(format_bytes)
+        .unwrap_or_default();
     let mtls = match traffic.security {
         Security::Mtls => "yes",
         Security::Gateway => "between clusters",
         Security::Plaintext => "no",
         Security::Unknown => "",
     };
-    [format_rate(traffic), format_share(figures.failed_share), p50, p95, p99, data, mtls.to_owned()]
+    [
+        format_rate(traffic),
+        format_share(figures.failed_share),
+        p50,
+        p95,
+        p99,
+        data,
+        mtls.to_owned(),
+    ]
 }
 
 /// As on the dashboard: `<0.1`, `4.5`, `120`.

@@ -79,21 +79,42 @@ pub async fn fetch(
 /// Creates the report from the response of a server.
 pub fn report(TrafficResponse { callers, flows }: TrafficResponse) -> Result<Traffic, Failure> {
     let mut calls = Vec::new();
-    for CallerTraffic { caller, interval_millis, calls: of_caller } in callers {
-        let of_caller: Result<BTreeMap<_, _>, _> = of_caller.into_iter().map(import_from_wire).collect();
-        let of_caller = of_caller.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
+    for CallerTraffic {
+        caller,
+        interval_millis,
+        calls: of_caller,
+    } in callers
+    {
+        let of_caller: Result<BTreeMap<_, _>, _> =
+            of_caller.into_iter().map(import_from_wire).collect();
+        let of_caller =
+            of_caller.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
         let successful = of_caller.iter().filter(|(_, stats)| stats.has_calls());
         calls.extend(successful.map(|((service, target), stats)| {
-            row(&caller, service, target.as_ref(), stats, interval_millis.max(1))
+            row(
+                &caller,
+                service,
+                target.as_ref(),
+                stats,
+                interval_millis.max(1),
+            )
         }));
     }
-    let link = |Flow { from, to, bytes_per_second, retransmitted_ppm }| LinkRow {
+    let link = |Flow {
+                    from,
+                    to,
+                    bytes_per_second,
+                    retransmitted_ppm,
+                }| LinkRow {
         from,
         to,
         bytes_per_second,
         retransmitted_ppm,
     };
-    Ok(Traffic { calls, links: flows.into_iter().map(link).collect() })
+    Ok(Traffic {
+        calls,
+        links: flows.into_iter().map(link).collect(),
+    })
 }
 
 fn row(
@@ -128,8 +149,9 @@ impl Report for Traffic {
         }
         let mut links = Table::new(&["FROM", "TO", "BYTES/S", "RETRANSMITTED"]);
         for link in &self.links {
-            let retransmitted =
-                link.retransmitted_ppm.map(|ppm| format!("{:.2} %", f64::from(ppm) / 10_000.0));
+            let retransmitted = link
+                .retransmitted_ppm
+                .map(|ppm| format!("{:.2} %", f64::from(ppm) / 10_000.0));
             links.row([
                 link.from.clone(),
                 link.to.clone(),
@@ -137,7 +159,11 @@ impl Report for Traffic {
                 retransmitted.unwrap_or_default(),
             ]);
         }
-        format!("{}\nBetween clusters:\n{}", self.calls_text(), links.to_text())
+        format!(
+            "{}\nBetween clusters:\n{}",
+            self.calls_text(),
+            links.to_text()
+        )
     }
 }
 
@@ -169,7 +195,9 @@ impl Traffic {
                 row.service.clone(),
                 row.served_by.clone().unwrap_or_default(),
                 row.per_minute.to_string(),
-                requests.map(|requests| requests.to_string()).unwrap_or_default(),
+                requests
+                    .map(|requests| requests.to_string())
+                    .unwrap_or_default(),
                 row.connections_per_minute.to_string(),
                 format_share(row.failed_share),
                 time(row.p50_micros),

@@ -46,26 +46,50 @@ pub(super) async fn run(
 ) -> Result<Uninstalled, Failure> {
     let (home, progress) = (Home::new(connection), Progress::new(TIMEOUT_SECONDS));
     let saved = home.load()?;
-    let cluster = &saved.open(Some(&arguments.context), arguments.system_namespace.as_deref()).await?;
+    let cluster = &saved
+        .open(
+            Some(&arguments.context),
+            arguments.system_namespace.as_deref(),
+        )
+        .await?;
     progress.step(format_args!("checking {}", cluster.context));
     let (helm, uid) = tokio::try_join!(Helm::new(), facts::uid(cluster))?;
     check_namespace(cluster).await?;
     let (agent, server) = releases(&helm, cluster).await?;
-    let installed: Vec<_> =
-        [&agent, &server].into_iter().filter(|release| release.version.is_some()).collect();
+    let installed: Vec<_> = [&agent, &server]
+        .into_iter()
+        .filter(|release| release.version.is_some())
+        .collect();
     if !arguments.force {
         report_all(dependents(cluster).await?)?;
     }
     if let Some(release) = installed.first() {
-        let server = server.version.as_ref().map(|_| with_defaults(&server.values).number("/server/id"));
-        let roles = Roles { name: agent.values.text("/cluster").parse().ok(), server };
+        let server = server
+            .version
+            .as_ref()
+            .map(|_| with_defaults(&server.values).number("/server/id"));
+        let roles = Roles {
+            name: agent.values.text("/cluster").parse().ok(),
+            server,
+        };
         let is_saved = saved.clusters.values().any(|saved| saved.uid == uid);
         let left = if is_saved || !connection.servers.is_empty() {
-            leave(connection, &helm, release.values.text("/clusterset"), &roles, &progress).await
+            leave(
+                connection,
+                &helm,
+                release.values.text("/clusterset"),
+                &roles,
+                &progress,
+            )
+            .await
         } else {
             Err(Failure::new(
                 Kind::Usage,
-                format!("{} does not have the clusterset of {}", home.0.display(), cluster.context),
+                format!(
+                    "{} does not have the clusterset of {}",
+                    home.0.display(),
+                    cluster.context
+                ),
             ))
         };
         match left {
@@ -81,18 +105,34 @@ pub(super) async fn run(
         }
     }
     for release in installed {
-        progress.step(format_args!("uninstalling the Helm release {}", release.name));
+        progress.step(format_args!(
+            "uninstalling the Helm release {}",
+            release.name
+        ));
         helm.uninstall(cluster, release).await?;
     }
     progress.step("removing the objects of the agents, the Secrets and the volume");
     // An agent that still runs could write them again.
-    cluster.delete(&["pods", &format!("--selector=app.kubernetes.io/name={AGENT}")]).await?;
+    cluster
+        .delete(&[
+            "pods",
+            &format!("--selector=app.kubernetes.io/name={AGENT}"),
+        ])
+        .await?;
     leftovers::remove(cluster).await?;
-    let mut kept_crds: Vec<String> =
-        crds::own(cluster).await?.iter().map(|crd| crd.name().to_owned()).collect();
+    let mut kept_crds: Vec<String> = crds::own(cluster)
+        .await?
+        .iter()
+        .map(|crd| crd.name().to_owned())
+        .collect();
     if arguments.delete_crds && !kept_crds.is_empty() {
         cluster
-            .delete(&["crd"].into_iter().chain(kept_crds.iter().map(String::as_str)).collect::<Vec<_>>())
+            .delete(
+                &["crd"]
+                    .into_iter()
+                    .chain(kept_crds.iter().map(String::as_str))
+                    .collect::<Vec<_>>(),
+            )
             .await?;
         kept_crds.clear();
     }
@@ -110,7 +150,11 @@ pub(super) async fn run(
 /// The objects of an agent are in all namespaces, and must stay while it runs.
 async fn check_namespace(cluster: &Cluster) -> Result<(), Failure> {
     let agents = cluster
-        .get(&["deployments", "--all-namespaces", &format!("--selector=app.kubernetes.io/name={AGENT}")])
+        .get(&[
+            "deployments",
+            "--all-namespaces",
+            &format!("--selector=app.kubernetes.io/name={AGENT}"),
+        ])
         .await?;
     match agents
         .iter()
@@ -118,7 +162,10 @@ async fn check_namespace(cluster: &Cluster) -> Result<(), Failure> {
         .find(|other| *other != cluster.namespace)
     {
         Some(other) => Err(problem(
-            format!("the agent of {} runs in the namespace {other}", cluster.context),
+            format!(
+                "the agent of {} runs in the namespace {other}",
+                cluster.context
+            ),
             format!("use --system-namespace {other}"),
         )),
         None => Ok(()),
@@ -128,7 +175,10 @@ async fn check_namespace(cluster: &Cluster) -> Result<(), Failure> {
 fn forget(saved: &mut Clusterset, uid: &str) {
     saved.clusters.retain(|_, saved| saved.uid != uid);
     if saved.clusters.is_empty() {
-        *saved = Clusterset { name: std::mem::take(&mut saved.name), ..Clusterset::default() };
+        *saved = Clusterset {
+            name: std::mem::take(&mut saved.name),
+            ..Clusterset::default()
+        };
     }
 }
 
@@ -143,15 +193,18 @@ async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
                 "--field-selector=status.phase!=Succeeded,status.phase!=Failed",
             ])
             .await?;
-        let pods =
-            pods.iter().filter(|pod| pod.at("/metadata/deletionTimestamp").is_null() && needs_agent(pod));
+        let pods = pods
+            .iter()
+            .filter(|pod| pod.at("/metadata/deletionTimestamp").is_null() && needs_agent(pod));
         Ok::<Vec<String>, Failure>(pods.map(Fields::key).collect())
     };
     let with_sidecar = format!("--selector={SIDECAR_LABEL}");
     let without_sidecar = format!("--selector=!{SIDECAR_LABEL}");
     let (sidecars, ambient, gateways) = tokio::try_join!(
         running(&with_sidecar, |_| true),
-        running(&without_sidecar, |pod| pod.condition(CONDITION, "True").is_some()),
+        running(&without_sidecar, |pod| pod
+            .condition(CONDITION, "True")
+            .is_some()),
         running(leftovers::OF_INGRESS, |_| true)
     )?;
     let found = [
@@ -165,12 +218,23 @@ async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
             "ambient pods",
             "remove the label isthmus.dev/dataplane-mode; with --force, they lose their connections until they are replaced",
         ),
-        (gateways, "ingress gateways", "delete their Gateways, or use --force"),
+        (
+            gateways,
+            "ingress gateways",
+            "delete their Gateways, or use --force",
+        ),
     ];
     let found = found.into_iter().filter(|(pods, ..)| !pods.is_empty());
     Ok(found
         .map(|(pods, what, next)| {
-            problem(format!("{what} need the agent of {}: {}", cluster.context, abbreviate(&pods)), next)
+            problem(
+                format!(
+                    "{what} need the agent of {}: {}",
+                    cluster.context,
+                    abbreviate(&pods)
+                ),
+                next,
+            )
         })
         .collect())
 }
@@ -196,11 +260,20 @@ async fn leave(
             ),
         ));
     }
-    let (own, others): (Vec<&ClusterId>, Vec<&ClusterId>) =
-        catalog.view.clusters.keys().partition(|name| Some(*name) == roles.name.as_ref());
-    let member = roles.server.filter(|id| status.servers.iter().any(|server| server.id == *id));
+    let (own, others): (Vec<&ClusterId>, Vec<&ClusterId>) = catalog
+        .view
+        .clusters
+        .keys()
+        .partition(|name| Some(*name) == roles.name.as_ref());
+    let member = roles
+        .server
+        .filter(|id| status.servers.iter().any(|server| server.id == *id));
     if let Some(id) = member {
-        check_quorum(id, &status.servers, &others.iter().map(ToString::to_string).collect::<Vec<_>>())?;
+        check_quorum(
+            id,
+            &status.servers,
+            &others.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        )?;
     }
     for name in own {
         progress.step(format_args!("removing {name} from the clusterset"));
@@ -218,7 +291,10 @@ async fn leave(
         return Ok(());
     }
     let forget = |saved: &mut Clusterset| {
-        saved.clusters.values_mut().for_each(|saved| drop(saved.server.take_if(|own| own.id == id)))
+        saved
+            .clusters
+            .values_mut()
+            .for_each(|saved| drop(saved.server.take_if(|own| own.id == id)))
     };
     home.update(forget).await?;
     server::announce(helm, &home, &group).await

@@ -73,7 +73,10 @@ pub(super) async fn run(
     let home = Home::new(connection);
     let clusters = home
         .load()?
-        .select(&arguments.clusters.contexts, arguments.clusters.system_namespace.as_deref())
+        .select(
+            &arguments.clusters.contexts,
+            arguments.clusters.system_namespace.as_deref(),
+        )
         .await?;
     // The agent's account lacks the permissions of the new release, and `isthmus check` reports its rejected writes.
     let skipped = [arguments.chart.skipped.as_slice(), &[Check::AgentWrites]].concat();
@@ -87,18 +90,45 @@ pub(super) async fn run(
     let given = upgrade.helm.given_values(&arguments.chart).await?;
     let (servers, agents) = upgrade.plan(&clusters, &given).await?;
     paths::check(connection, &given, &agents).await?;
-    let contexts = clusters.iter().map(|cluster| cluster.context.clone()).collect();
-    let mut upgraded = Upgraded { version: VERSION, contexts, ..Upgraded::default() };
+    let contexts = clusters
+        .iter()
+        .map(|cluster| cluster.context.clone())
+        .collect();
+    let mut upgraded = Upgraded {
+        version: VERSION,
+        contexts,
+        ..Upgraded::default()
+    };
     // This also validates all values before the first change.
-    let manifests = servers.iter().chain(&agents).map(|change| upgrade.verify(change));
+    let manifests = servers
+        .iter()
+        .chain(&agents)
+        .map(|change| upgrade.verify(change));
     let manifests = try_join_all(manifests).await?.concat();
     upgraded.affected_resources = upgrade.affected_resources(&agents).await?;
     if arguments.chart.dry_run {
-        return print(&Upgraded { manifests: Some(manifests), ..upgraded }, output);
+        return print(
+            &Upgraded {
+                manifests: Some(manifests),
+                ..upgraded
+            },
+            output,
+        );
     }
-    if !arguments.force && upgraded.affected_resources.iter().any(|resource| resource.new) {
+    if !arguments.force
+        && upgraded
+            .affected_resources
+            .iter()
+            .any(|resource| resource.new)
+    {
         if output == Format::Json {
-            print(&Upgraded { contexts: Vec::new(), ..upgraded }, output)?;
+            print(
+                &Upgraded {
+                    contexts: Vec::new(),
+                    ..upgraded
+                },
+                output,
+            )?;
         }
         return Err(problem(
             "the upgrade would change the effect of the resources that are listed as new, so nothing was upgraded",
@@ -108,11 +138,15 @@ pub(super) async fn run(
     upgraded.backup = upgrade.servers(&servers, &home).await?;
     for change in &agents {
         upgrade.agents_and_gateways(change).await?;
-        upgraded.old_sidecars.extend(sidecars::outdated(change.cluster).await?);
+        upgraded
+            .old_sidecars
+            .extend(sidecars::outdated(change.cluster).await?);
     }
     if !given.at("/image").is_null() && !home.load()?.clusters.is_empty() {
-        home.update(|saved| saved.values = merged([&saved.values, &json!({"image": given.at("/image")})]))
-            .await?;
+        home.update(|saved| {
+            saved.values = merged([&saved.values, &json!({"image": given.at("/image")})])
+        })
+        .await?;
     }
     print(&upgraded, output)
 }
@@ -126,10 +160,13 @@ impl Upgrade<'_> {
     ) -> Result<(Vec<Change<'a>>, Vec<Change<'a>>), Failure> {
         let (mut servers, mut agents, mut problems) = (Vec::new(), Vec::new(), Vec::new());
         for cluster in clusters {
-            self.progress.step(format_args!("checking {}", cluster.context));
+            self.progress
+                .step(format_args!("checking {}", cluster.context));
             let version = check_access(cluster, &self.skipped).await?;
-            let (facts, (agent, server)) =
-                tokio::try_join!(Facts::read(cluster, &version), releases(&self.helm, cluster))?;
+            let (facts, (agent, server)) = tokio::try_join!(
+                Facts::read(cluster, &version),
+                releases(&self.helm, cluster)
+            )?;
             let platform = Platform::detect(&facts.objects, &[]);
             self.progress.step(format_args!(
                 "platform of {}: {}",
@@ -141,7 +178,10 @@ impl Upgrade<'_> {
                     "Isthmus is not installed in the namespace {} of {}",
                     cluster.namespace, cluster.context
                 );
-                problems.push(problem(cause, "select other clusters with --context and --system-namespace"));
+                problems.push(problem(
+                    cause,
+                    "select other clusters with --context and --system-namespace",
+                ));
             }
             problems.extend(
                 [&agent, &server]
@@ -169,8 +209,14 @@ impl Upgrade<'_> {
                 servers.push(change(server, &without(given, &AGENT_VALUES))?);
             }
             if agent.version.is_some() {
-                let change = change(agent, &without(given, if is_combined { &[] } else { &["server"] }))?;
-                let suggested = applicable(&merged([&facts.values(), &platform.values()]), &change.release);
+                let change = change(
+                    agent,
+                    &without(given, if is_combined { &[] } else { &["server"] }),
+                )?;
+                let suggested = applicable(
+                    &merged([&facts.values(), &platform.values()]),
+                    &change.release,
+                );
                 let values = merged([&suggested, &local_server, &change.values]);
                 problems.extend(triage(
                     platform.notes(&facts.objects, &with_defaults(&values)),
@@ -184,10 +230,19 @@ impl Upgrade<'_> {
     }
 
     /// Lists them on standard error at once: the command can still stop, or print manifests.
-    async fn affected_resources(&self, agents: &[Change<'_>]) -> Result<Vec<AffectedResource>, Failure> {
+    async fn affected_resources(
+        &self,
+        agents: &[Change<'_>],
+    ) -> Result<Vec<AffectedResource>, Failure> {
         let mut all = Vec::new();
-        for Change { cluster, values, .. } in agents {
-            self.progress.step(format_args!("checking the mesh resources of {}", cluster.context));
+        for Change {
+            cluster, values, ..
+        } in agents
+        {
+            self.progress.step(format_args!(
+                "checking the mesh resources of {}",
+                cluster.context
+            ));
             all.extend(affected::find(self.connection, cluster, &with_defaults(values)).await?);
         }
         if !all.is_empty() {
@@ -198,10 +253,17 @@ impl Upgrade<'_> {
 
     /// Returns the manifests, if the API server accepts their new objects and their pods.
     async fn verify(&self, change: &Change<'_>) -> Result<String, Failure> {
-        let Change { cluster, release, values } = change;
+        let Change {
+            cluster,
+            release,
+            values,
+        } = change;
         let all = with_defaults(values);
-        let template =
-            if all.is_true("/agent/enabled") { "templates/agent.yaml" } else { "templates/server.yaml" };
+        let template = if all.is_true("/agent/enabled") {
+            "templates/agent.yaml"
+        } else {
+            "templates/server.yaml"
+        };
         self.helm.render(values, template).await?;
         let manifests = self.helm.manifests(cluster, release, values).await?;
         let dry_run = DryRun {
@@ -215,15 +277,27 @@ impl Upgrade<'_> {
     }
 
     /// Returns the backup.
-    async fn servers(&self, changes: &[Change<'_>], home: &Home) -> Result<Option<PathBuf>, Failure> {
+    async fn servers(
+        &self,
+        changes: &[Change<'_>],
+        home: &Home,
+    ) -> Result<Option<PathBuf>, Failure> {
         let (mut ready, mut down) = (Vec::new(), Vec::new());
         for change in changes {
-            if rollout::is_ready(change.cluster, SERVER).await? { &mut ready } else { &mut down }
-                .push(change);
+            if rollout::is_ready(change.cluster, SERVER).await? {
+                &mut ready
+            } else {
+                &mut down
+            }
+            .push(change);
         }
         // After a failed upgrade. They may need each other for a quorum.
         try_join_all(down.into_iter().map(|change| self.server(change))).await?;
-        let backup = if ready.is_empty() { None } else { Some(self.back_up(home).await?) };
+        let backup = if ready.is_empty() {
+            None
+        } else {
+            Some(self.back_up(home).await?)
+        };
         for change in ready {
             self.wait_for_all_servers().await?;
             self.server(change).await?;
@@ -232,9 +306,13 @@ impl Upgrade<'_> {
     }
 
     async fn back_up(&self, home: &Home) -> Result<PathBuf, Failure> {
-        let seconds = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let seconds = SystemTime::UNIX_EPOCH
+            .elapsed()
+            .unwrap_or_default()
+            .as_secs();
         let file = home.0.join(format!("before-{VERSION}-{seconds}.isthmus"));
-        self.progress.step(format_args!("saving a backup to {}", file.display()));
+        self.progress
+            .step(format_args!("saving a backup to {}", file.display()));
         let _lock = home.lock("backup").await?;
         self.progress
             .retry(async || snapshot::save(&Client::connect(self.connection).await?, &file).await)
@@ -246,7 +324,11 @@ impl Upgrade<'_> {
     async fn wait_for_all_servers(&self) -> Result<(), Failure> {
         let check = async || {
             let status = status::fetch(&Client::connect(self.connection).await?).await?;
-            match status.servers.iter().find(|server| matches!(server.state, ServerState::Unreachable(_))) {
+            match status
+                .servers
+                .iter()
+                .find(|server| matches!(server.state, ServerState::Unreachable(_)))
+            {
                 Some(server) => {
                     let cause = format!(
                         "server {} at {} does not answer, so the restart of another could cost the quorum",
@@ -254,7 +336,10 @@ impl Upgrade<'_> {
                     );
                     Err(problem(
                         cause,
-                        format!("start it, or remove it: isthmus members remove {}", server.id),
+                        format!(
+                            "start it, or remove it: isthmus members remove {}",
+                            server.id
+                        ),
                     ))
                 }
                 None => Ok(()),
@@ -264,21 +349,35 @@ impl Upgrade<'_> {
     }
 
     async fn server(&self, change: &Change<'_>) -> Result<(), Failure> {
-        self.progress.step(format_args!("upgrading the federation server in {}", change.cluster.context));
-        self.helm.apply(change.cluster, &change.release, &change.values).await?;
+        self.progress.step(format_args!(
+            "upgrading the federation server in {}",
+            change.cluster.context
+        ));
+        self.helm
+            .apply(change.cluster, &change.release, &change.values)
+            .await?;
         rollout::wait(change.cluster, SERVER, Until::Replaced, &self.progress).await
     }
 
     /// The gateways wait until the old agents have ended: only a running leader publishes their addresses.
     async fn agents_and_gateways(&self, change: &Change<'_>) -> Result<(), Failure> {
-        let Change { cluster, release, values } = change;
+        let Change {
+            cluster,
+            release,
+            values,
+        } = change;
         let all = with_defaults(values);
-        let (has_server, has_gateways) =
-            (all.is_true("/server/enabled"), !cluster.get(&["deployment", GATEWAY]).await?.is_empty());
+        let (has_server, has_gateways) = (
+            all.is_true("/server/enabled"),
+            !cluster.get(&["deployment", GATEWAY]).await?.is_empty(),
+        );
         let pause = async |is_paused: bool| {
             let patch = json!({"spec": {"paused": is_paused}}).to_string();
             if has_gateways {
-                cluster.run(&["patch", "deployment", GATEWAY, "--patch", &patch]).await.map(drop)
+                cluster
+                    .run(&["patch", "deployment", GATEWAY, "--patch", &patch])
+                    .await
+                    .map(drop)
             } else {
                 Ok(())
             }
@@ -286,7 +385,10 @@ impl Upgrade<'_> {
         if has_server && rollout::is_ready(cluster, SERVER).await? {
             self.wait_for_all_servers().await?;
         }
-        self.progress.step(format_args!("upgrading the CRDs and agents in {}", cluster.context));
+        self.progress.step(format_args!(
+            "upgrading the CRDs and agents in {}",
+            cluster.context
+        ));
         crds::adopt(cluster, release).await?;
         agent::create_node_namespace(cluster, &all).await?;
         pause(true).await?;
@@ -296,7 +398,10 @@ impl Upgrade<'_> {
         }
         rollout::wait(cluster, AGENT, Until::Replaced, &self.progress).await?;
         if all.is_true("/gateway/enabled") {
-            self.progress.step(format_args!("upgrading the east-west gateways in {}", cluster.context));
+            self.progress.step(format_args!(
+                "upgrading the east-west gateways in {}",
+                cluster.context
+            ));
             pause(false).await?;
             rollout::wait(cluster, GATEWAY, Until::Ready, &self.progress).await?;
         }
@@ -309,7 +414,11 @@ impl Report for Upgraded {
         if let Some(manifests) = &self.manifests {
             return manifests.clone();
         }
-        let mut text = format!("Upgraded to {}: {}\n", self.version, self.contexts.join(", "));
+        let mut text = format!(
+            "Upgraded to {}: {}\n",
+            self.version,
+            self.contexts.join(", ")
+        );
         if !self.old_sidecars.is_empty() {
             text.push_str("These pods keep their old sidecar until you replace them, for example with kubectl rollout restart:\n");
             text.extend(self.old_sidecars.iter().map(|pod| format!("  {pod}\n")));

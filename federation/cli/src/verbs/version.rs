@@ -20,7 +20,10 @@ pub(crate) fn with_commit() -> &'static str {
 }
 
 fn describe(version: &str, commit: Option<&str>) -> String {
-    commit.map_or_else(|| version.to_owned(), |commit| format!("{version} ({commit})"))
+    commit.map_or_else(
+        || version.to_owned(),
+        |commit| format!("{version} ({commit})"),
+    )
 }
 
 /// Client and server versions.
@@ -47,7 +50,12 @@ pub async fn fetch(connection: &ConnectionArgs) -> Version {
         Ok(status) => (Some(status.version), None),
         Err(failure) => (None, Some(failure.cause().to_owned())),
     };
-    Version { client: VERSION, commit: COMMIT, server, server_unknown }
+    Version {
+        client: VERSION,
+        commit: COMMIT,
+        server,
+        server_unknown,
+    }
 }
 
 impl Report for Version {
@@ -57,6 +65,9 @@ impl Report for Version {
             (None, Some(cause)) => format!("unknown ({cause})"),
             (None, None) => "unknown".to_owned(),
         };
-        format!("Client version: {}\nServer version: {server}\n", describe(self.client, self.commit))
+        format!(
+            "Client version: {}\nServer version: {server}\n",
+            describe(self.client, self.commit)
+        )
     }
 }

@@ -11,8 +11,16 @@ fn decision(verdict: &str, reason: &str, pods: &[&str]) -> Value {
 
 #[test]
 fn check_fails_if_some_pods_refuse() {
-    let refused = decision("refused", "AuthorizationPolicy shop/pay, rule 1", &["10.0.1.1:8080"]);
-    let open = decision("allowed", "the pod has no sidecar, so no policy applies", &["10.0.1.2:8080"]);
+    let refused = decision(
+        "refused",
+        "AuthorizationPolicy shop/pay, rule 1",
+        &["10.0.1.1:8080"],
+    );
+    let open = decision(
+        "allowed",
+        "the pod has no sidecar, so no policy applies",
+        &["10.0.1.2:8080"],
+    );
     let check = |decisions: &[Value]| -> Check {
         let ports = json!([{ "port": 80, "protocol": "HTTP/1.1", "decisions": decisions }]);
         let client = "spiffe://west.lab/ns/web/sa/frontend";
@@ -30,8 +38,16 @@ fn matrix_lists_clients_by_result() {
         let decisions = [decision(verdict, "a rule", &["10.0.1.1:8080"])];
         json!({ "service": "shop/pay:80", "client": client, "decisions": decisions })
     };
-    let [web, cart] = ["spiffe://east.lab/ns/shop/sa/web", "spiffe://east.lab/ns/shop/sa/cart"].map(Some);
-    let pairs = json!([pair(web, "allowed"), pair(cart, "depends"), pair(None, "refused")]);
+    let [web, cart] = [
+        "spiffe://east.lab/ns/shop/sa/web",
+        "spiffe://east.lab/ns/shop/sa/cart",
+    ]
+    .map(Some);
+    let pairs = json!([
+        pair(web, "allowed"),
+        pair(cart, "depends"),
+        pair(None, "refused")
+    ]);
     let matrix: Matrix = serde_json::from_value(pairs).unwrap();
     insta::assert_snapshot!(matrix.to_text());
 }

@@ -23,11 +23,20 @@ fn hosts_in_the_cluster_domain_name_services() {
     let analyze = |arguments: &[&str]| {
         let mut isthmus = Command::new(env!("CARGO_BIN_EXE_isthmus"));
         String::from_utf8(
-            isthmus.arg("analyze").arg(directory.path()).args(arguments).output().unwrap().stdout,
+            isthmus
+                .arg("analyze")
+                .arg(directory.path())
+                .args(arguments)
+                .output()
+                .unwrap()
+                .stdout,
         )
         .unwrap()
     };
     let found = analyze(&["--cluster-domain", "corp.example"]);
-    assert!(found.contains("route[1].destination.port") && !found.contains("route[0]"), "{found}");
+    assert!(
+        found.contains("route[1].destination.port") && !found.contains("route[0]"),
+        "{found}"
+    );
     assert!(!analyze(&[]).contains("route[1].destination.port"));
 }

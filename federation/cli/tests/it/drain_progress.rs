@@ -23,15 +23,34 @@ fn state(seconds: u64, percent: u8, open_connections: Option<u32>) -> CatalogVie
     catalog.view.revision = Revision(REVISION + seconds);
     cluster(&mut catalog, "west").traffic = Traffic::percent(percent);
     let drains = Some(vec![listed("west", "*", open_connections)]);
-    CatalogView { now: UnixMillis(seconds * 1_000), drains, ..catalog }
+    CatalogView {
+        now: UnixMillis(seconds * 1_000),
+        drains,
+        ..catalog
+    }
 }
 
 fn entry(revision: u64, change: &Change) -> AuditEntry {
-    let (actor, action, subject) = ("operator ann".to_owned(), change.action().to_owned(), change.subject());
-    AuditEntry { number: revision, revision, at_unix_millis: 0, actor, action, subject }
+    let (actor, action, subject) = (
+        "operator ann".to_owned(),
+        change.action().to_owned(),
+        change.subject(),
+    );
+    AuditEntry {
+        number: revision,
+        revision,
+        at_unix_millis: 0,
+        actor,
+        action,
+        subject,
+    }
 }
 
-fn advance(progress: &mut Progress<'_>, state: &CatalogView, audit: &[AuditEntry]) -> Result<Step, Failure> {
+fn advance(
+    progress: &mut Progress<'_>,
+    state: &CatalogView,
+    audit: &[AuditEntry],
+) -> Result<Step, Failure> {
     progress.advance(state, audit, Duration::from_millis(state.now.0))
 }
 
@@ -44,7 +63,14 @@ fn with_options(
     max_error_increase: Option<u32>,
     close_after_ms: Option<u64>,
 ) -> Request {
-    Request { options: DrainOptions { expires_after_ms, max_error_increase, close_after_ms }, ..request("*") }
+    Request {
+        options: DrainOptions {
+            expires_after_ms,
+            max_error_increase,
+            close_after_ms,
+        },
+        ..request("*")
+    }
 }
 
 fn aborted(cluster: &str, scope: &str) -> Change {
@@ -69,29 +95,64 @@ fn drain_ignores_a_server_that_lags_behind_the_request() {
 #[test]
 fn drain_fails_only_if_its_own_target_is_aborted_or_replaced() {
     let (west, to, gateway) = (|| parse("west"), Traffic::ALL, parse("192.0.2.5:15443"));
-    let of_gateway = Request { gateway: Some(gateway), ..request("*") };
+    let of_gateway = Request {
+        gateway: Some(gateway),
+        ..request("*")
+    };
     let changes = [
         (request("*"), aborted("west", "*")),
-        (request("*"), Change::DrainRequested { cluster: west(), to }),
+        (
+            request("*"),
+            Change::DrainRequested {
+                cluster: west(),
+                to,
+            },
+        ),
         (request("zone=a"), aborted("west", "zone=a")),
         (
             request("shop/web"),
-            Change::PartialDrainRequested { cluster: west(), scope: parse("shop/web"), to },
+            Change::PartialDrainRequested {
+                cluster: west(),
+                scope: parse("shop/web"),
+                to,
+            },
         ),
-        (of_gateway, Change::GatewayDrainRequested { cluster: west(), gateway, to }),
+        (
+            of_gateway,
+            Change::GatewayDrainRequested {
+                cluster: west(),
+                gateway,
+                to,
+            },
+        ),
     ];
     let mut failures = String::new();
     for (request, change) in &changes {
-        let others = changes.iter().filter(|(other, _)| other != request).map(|(_, change)| change.clone());
-        let others =
-            others.chain([aborted("west-2", "*"), Change::DrainRequested { cluster: parse("west-2"), to }]);
+        let others = changes
+            .iter()
+            .filter(|(other, _)| other != request)
+            .map(|(_, change)| change.clone());
+        let others = others.chain([
+            aborted("west-2", "*"),
+            Change::DrainRequested {
+                cluster: parse("west-2"),
+                to,
+            },
+        ]);
         let mut audit = vec![entry(REVISION - 1, change)];
         audit.extend(others.map(|change| entry(REVISION + 1, &change)));
         let mut progress = Progress::new(request, REVISION, Wait::Settled);
-        assert!(advance(&mut progress, &state(1, 90, None), &audit).is_ok(), "{change:?}");
+        assert!(
+            advance(&mut progress, &state(1, 90, None), &audit).is_ok(),
+            "{change:?}"
+        );
         assert_eq!(progress.audit_position(), REVISION + 1);
-        let failure =
-            advance(&mut progress, &state(2, 100, None), &[entry(REVISION + 2, change)]).unwrap_err();
+        let failure = advance(
+            &mut progress,
+            &state(2, 100, None),
+            &[entry(REVISION + 2, change)],
+        )
+        .unwrap_err();
         assert_eq!(failure.kind(), Kind::Refused);
         failures.push_str(&failure.to_string());
     }
@@ -103,7 +164,12 @@ fn drain_fails_if_the_traffic_misses_its_target() {
     let request = request("*");
     let mut progress = Progress::new(&request, REVISION, Wait::Settled);
     assert!(!is_done(&mut progress, &state(0, 100, None)));
-    assert_eq!(advance(&mut progress, &state(21, 100, None), &[]).unwrap_err().kind(), Kind::Refused);
+    assert_eq!(
+        advance(&mut progress, &state(21, 100, None), &[])
+            .unwrap_err()
+            .kind(),
+        Kind::Refused
+    );
 }
 
 #[test]
@@ -111,8 +177,17 @@ fn drain_watches_for_an_abort_after_its_last_step() {
     let request = with_options(Some(7_200_000), Some(10), None);
     let moved = || {
         let mut progress = Progress::new(&request, REVISION, Wait::Settled);
-        let own = entry(REVISION, &Change::DrainRequested { cluster: parse("west"), to: Traffic::NONE });
-        assert!(matches!(advance(&mut progress, &state(10, 0, Some(2)), &[own]), Ok(Step::Waiting(_))));
+        let own = entry(
+            REVISION,
+            &Change::DrainRequested {
+                cluster: parse("west"),
+                to: Traffic::NONE,
+            },
+        );
+        assert!(matches!(
+            advance(&mut progress, &state(10, 0, Some(2)), &[own]),
+            Ok(Step::Waiting(_))
+        ));
         assert!(!is_done(&mut progress, &state(24, 0, Some(2))));
         progress
     };
@@ -141,7 +216,13 @@ fn drain_waits_briefly_for_connections_that_can_be_reported() {
     assert!(!is_done(&mut progress, &moved));
     assert!(is_done(&mut progress, &state(13, 0, None)));
     assert!(is_done(&mut start(), &state(10, 0, Some(7))));
-    assert!(is_done(&mut start(), &CatalogView { drains: None, ..state(10, 0, None) }));
+    assert!(is_done(
+        &mut start(),
+        &CatalogView {
+            drains: None,
+            ..state(10, 0, None)
+        }
+    ));
     cluster(&mut moved, "west").connectivity = None;
     assert!(!start().needs_connections(&moved));
 }
@@ -150,18 +231,34 @@ fn drain_waits_briefly_for_connections_that_can_be_reported() {
 fn drain_waits_until_the_connections_are_closed() {
     let request = with_options(None, None, Some(20_000));
     let mut progress = Progress::new(&request, REVISION, Wait::Settled);
-    assert!(!is_done(&mut progress, &state(10, 0, None)) && !is_done(&mut progress, &state(59, 0, Some(1))));
+    assert!(
+        !is_done(&mut progress, &state(10, 0, None))
+            && !is_done(&mut progress, &state(59, 0, Some(1)))
+    );
     for open in [None, Some(1)] {
-        assert_eq!(advance(&mut progress, &state(60, 0, open), &[]).unwrap_err().kind(), Kind::Refused);
+        assert_eq!(
+            advance(&mut progress, &state(60, 0, open), &[])
+                .unwrap_err()
+                .kind(),
+            Kind::Refused
+        );
     }
     assert!(is_done(&mut progress, &state(60, 0, Some(0))));
 }
 
 #[test]
 fn repeated_drain_waits_until_the_servers_close_the_connections() {
-    let request = Request { over_seconds: 300, ..with_options(None, None, Some(20_000)) };
+    let request = Request {
+        over_seconds: 300,
+        ..with_options(None, None, Some(20_000))
+    };
     let mut progress = Progress::new(&request, REVISION, Wait::Settled);
     assert!(!is_done(&mut progress, &state(0, 0, Some(1))));
     assert!(!is_done(&mut progress, &state(349, 0, Some(1))));
-    assert_eq!(advance(&mut progress, &state(350, 0, Some(1)), &[]).unwrap_err().kind(), Kind::Refused);
+    assert_eq!(
+        advance(&mut progress, &state(350, 0, Some(1)), &[])
+            .unwrap_err()
+            .kind(),
+        Kind::Refused
+    );
 }

@@ -21,24 +21,37 @@ use crate::spill_over::{catalog, cluster};
 
 /// A full drain of a part of `west` over ten seconds.
 pub(crate) fn request(scope: &str) -> Request {
-    Request { scope: parse(scope), ..Request::new(parse("west"), Traffic::NONE, 10) }
+    Request {
+        scope: parse(scope),
+        ..Request::new(parse("west"), Traffic::NONE, 10)
+    }
 }
 
 /// The same, as the servers list it.
 pub(crate) fn listed(cluster: &str, scope: &str, open_connections: Option<u32>) -> ActiveDrain {
     let drain = Drain::new(UnixMillis(0), 10_000, Traffic::ALL, Traffic::NONE);
-    ActiveDrain { cluster: parse(cluster), scope: parse(scope), drain, open_connections }
+    ActiveDrain {
+        cluster: parse(cluster),
+        scope: parse(scope),
+        drain,
+        open_connections,
+    }
 }
 
 #[test]
 fn drain_rejects_arguments_that_do_not_fit_together() {
-    let options = |line: &str| match Arguments::try_parse_from(format!("isthmus drain {line}").split(' ')) {
-        Ok(Arguments { verb: Verb::Drain(arguments), .. }) => {
-            drain::options(&arguments).map_err(|it| it.kind())
-        }
-        _ => Err(Kind::Usage),
-    };
-    assert_eq!(options("192.0.2.7:15443 --over 1m --force --detach"), Ok(DrainOptions::default()));
+    let options =
+        |line: &str| match Arguments::try_parse_from(format!("isthmus drain {line}").split(' ')) {
+            Ok(Arguments {
+                verb: Verb::Drain(arguments),
+                ..
+            }) => drain::options(&arguments).map_err(|it| it.kind()),
+            _ => Err(Kind::Usage),
+        };
+    assert_eq!(
+        options("192.0.2.7:15443 --over 1m --force --detach"),
+        Ok(DrainOptions::default())
+    );
     assert_eq!(
         options("west --zone a --for 2h --abort-on-errors 1% --close-after 30s"),
         Ok(DrainOptions {
@@ -56,21 +69,48 @@ fn drain_rejects_arguments_that_do_not_fit_together() {
         "--dry-run",
     ] {
         assert!(options(&format!("west {flag}")).is_ok(), "{flag}");
-        assert_eq!(options(&format!("west/10.0.0.5:15443 {flag}")), Err(Kind::Usage), "{flag}");
+        assert_eq!(
+            options(&format!("west/10.0.0.5:15443 {flag}")),
+            Err(Kind::Usage),
+            "{flag}"
+        );
     }
-    for line in ["west --service shop/web --zone a", "west --for 30s", "west --for 1m --close-after 30s"] {
+    for line in [
+        "west --service shop/web --zone a",
+        "west --for 30s",
+        "west --for 1m --close-after 30s",
+    ] {
         assert_eq!(options(line), Err(Kind::Usage), "{line}");
     }
 }
 
 #[test]
 fn only_scopes_and_options_need_upgraded_servers() {
-    let options = DrainOptions { expires_after_ms: Some(60_000), ..DrainOptions::default() };
-    let requests = [request("*"), request("zone=a"), Request { options, ..request("*") }];
-    assert_eq!(requests.map(|request| request.needs_start_drain()), [false, true, true]);
+    let options = DrainOptions {
+        expires_after_ms: Some(60_000),
+        ..DrainOptions::default()
+    };
+    let requests = [
+        request("*"),
+        request("zone=a"),
+        Request {
+            options,
+            ..request("*")
+        },
+    ];
+    assert_eq!(
+        requests.map(|request| request.needs_start_drain()),
+        [false, true, true]
+    );
     let status = Box::new(tonic::Status::unimplemented(""));
-    let last = Box::new(ClientError::Unavailable { server: "s1:7400".to_owned(), status });
-    let failure = client_failure(&ClientError::Unreachable { tried: vec!["s1:7400".to_owned()], last });
+    let last = Box::new(ClientError::Unavailable {
+        server: "s1:7400".to_owned(),
+        status,
+    });
+    let failure = client_failure(&ClientError::Unreachable {
+        tried: vec!["s1:7400".to_owned()],
+        last,
+    });
     assert_eq!(
         (failure.kind(), failure.next_step()),
         (Kind::Refused, Some("upgrade the servers: isthmus upgrade"))
@@ -83,7 +123,10 @@ fn drain_of_a_service_names_the_clusters_that_ignore_it() {
     assert_eq!(request("shop/web").warning(&catalog.view), None);
     cluster(&mut catalog, "east").connectivity = None;
     let warning = request("shop/web").warning(&catalog.view).unwrap();
-    assert!(warning.starts_with("warning: clients in east keep calling shop/web in west"), "{warning}");
+    assert!(
+        warning.starts_with("warning: clients in east keep calling shop/web in west"),
+        "{warning}"
+    );
     assert_eq!(request("*").warning(&catalog.view), None);
 }
 
@@ -101,10 +144,28 @@ fn accepts(catalog: &CatalogView, scope: &str) -> bool {
 
 #[test]
 fn preview_and_simulate_check_all_ports_and_headless_services() {
-    let headless = Export { kind: ExportKind::Headless, ..testing::export("west", "shop/db") };
-    let ports = vec![testing::named_port("http", 80), testing::named_port("admin", 90)];
-    let one_port = Export { ports: ports[..1].to_vec(), ..testing::export("east", "shop/db") };
-    for exports in [vec![headless], vec![one_port, Export { ports, ..testing::export("west", "shop/db") }]] {
+    let headless = Export {
+        kind: ExportKind::Headless,
+        ..testing::export("west", "shop/db")
+    };
+    let ports = vec![
+        testing::named_port("http", 80),
+        testing::named_port("admin", 90),
+    ];
+    let one_port = Export {
+        ports: ports[..1].to_vec(),
+        ..testing::export("east", "shop/db")
+    };
+    for exports in [
+        vec![headless],
+        vec![
+            one_port,
+            Export {
+                ports,
+                ..testing::export("west", "shop/db")
+            },
+        ],
+    ] {
         let mut catalog = catalog(60, 30);
         for export in exports {
             catalog.view.upsert(Item::Export(Arc::new(export)));
@@ -121,20 +182,34 @@ fn preview_completes_the_drains_that_are_under_way() {
     let accepted = Preview::new(&catalog, &request("zone=a")).unwrap();
     catalog.drains = Some(vec![listed("east", "shop/web", None)]);
     assert!(!accepts(&catalog, "*"));
-    let forced = Preview::new(&catalog, &Request { force: true, ..request("*") }).unwrap();
+    let forced = Preview::new(
+        &catalog,
+        &Request {
+            force: true,
+            ..request("*")
+        },
+    )
+    .unwrap();
     assert_eq!(forced.to_result(), Ok(()));
     let rejected = Preview::new(&catalog, &request("*")).unwrap();
     let failure = rejected.to_result().unwrap_err();
     insta::assert_snapshot!(
         "preview",
-        format!("{}\n{}{failure}", accepted.to_text(), text_and_json(&rejected))
+        format!(
+            "{}\n{}{failure}",
+            accepted.to_text(),
+            text_and_json(&rejected)
+        )
     );
 }
 
 #[test]
 fn preview_checks_a_drain_that_replaces_a_slower_drain() {
     let mut catalog = catalog(60, 30);
-    catalog.drains = Some(vec![listed("east", "shop/web", None), listed("west", "*", None)]);
+    catalog.drains = Some(vec![
+        listed("east", "shop/web", None),
+        listed("west", "*", None),
+    ]);
     assert!(!Preview::new(&catalog, &request("*")).unwrap().accepted);
 }
 
@@ -143,7 +218,11 @@ fn preview_rejects_what_the_cluster_lacks() {
     let mut catalog = catalog(0, 0);
     cluster(&mut catalog, "west").connectivity = None;
     for scope in ["shop/cart", "zone=c", "zone=a"] {
-        assert_eq!(Preview::new(&catalog, &request(scope)).unwrap_err().kind(), Kind::Refused, "{scope}");
+        assert_eq!(
+            Preview::new(&catalog, &request(scope)).unwrap_err().kind(),
+            Kind::Refused,
+            "{scope}"
+        );
     }
 }
 
@@ -152,8 +231,13 @@ fn drains_and_clusters_list_each_kind_of_drain() {
     let mut catalog = catalog(0, 0);
     assert_eq!(drains::report(&catalog).to_text(), "Nothing is drained.\n");
     let east = cluster(&mut catalog, "east");
-    east.gateway_traffic.insert(parse("192.0.2.4:15443"), Traffic::percent(20));
-    east.partial_traffic = [(parse("shop/web"), Traffic::NONE), (parse("zone=a"), Traffic::ALL)].into();
+    east.gateway_traffic
+        .insert(parse("192.0.2.4:15443"), Traffic::percent(20));
+    east.partial_traffic = [
+        (parse("shop/web"), Traffic::NONE),
+        (parse("zone=a"), Traffic::ALL),
+    ]
+    .into();
     let west = cluster(&mut catalog, "west");
     west.traffic = Traffic::percent(50);
     west.partial_traffic.insert(parse("zone=b"), Traffic::NONE);
@@ -170,7 +254,10 @@ fn drains_and_clusters_list_each_kind_of_drain() {
         listed("west", "zone=b", Some(0)),
     ];
     catalog.drains = Some([whole].into_iter().chain(parts).collect());
-    let reports =
-        [text_and_json(&drains::report(&catalog)), of_earlier_server, clusters::report(&catalog).to_text()];
+    let reports = [
+        text_and_json(&drains::report(&catalog)),
+        of_earlier_server,
+        clusters::report(&catalog).to_text(),
+    ];
     insta::assert_snapshot!("lists", reports.join("\n"));
 }

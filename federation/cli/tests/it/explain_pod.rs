@@ -26,7 +26,10 @@ fn rule(number: u8, conditions: &str, action: &str) -> Value {
 }
 
 fn request() -> RequestArgs {
-    RequestArgs { path: Some("/cart?id=1".to_owned()), ..RequestArgs::default() }
+    RequestArgs {
+        path: Some("/cart?id=1".to_owned()),
+        ..RequestArgs::default()
+    }
 }
 
 #[test]
@@ -51,10 +54,18 @@ fn explanation_lists_rules_or_follows_a_request() {
         (request(), &evaluation, false),
     ] {
         let routes = parse(&page(&rules, evaluation), &request).unwrap();
-        let report = PodExplanation { pod: "shop/client".to_owned(), sidecar, ambient: false, routes };
+        let report = PodExplanation {
+            pod: "shop/client".to_owned(),
+            sidecar,
+            ambient: false,
+            routes,
+        };
         all.push_str(&format!("{}\n", report.to_text()));
         if evaluation.is_null() {
-            all.push_str(&format!("{}\n\n", serde_json::to_string_pretty(&report).unwrap()));
+            all.push_str(&format!(
+                "{}\n\n",
+                serde_json::to_string_pretty(&report).unwrap()
+            ));
         }
     }
     insta::assert_snapshot!("explain_pod", all);
@@ -67,15 +78,29 @@ fn agent_of_an_older_release_lists_endpoints_only() {
     port.retain(|name, _| !["rules", "request"].contains(&name.as_str()));
     let page = page.to_string();
     let routes = parse(&page, &RequestArgs::default()).unwrap();
-    let report = PodExplanation { pod: "shop/client".to_owned(), sidecar: true, ambient: false, routes };
-    assert!(report.to_text().contains("older release"), "{}", report.to_text());
+    let report = PodExplanation {
+        pod: "shop/client".to_owned(),
+        sidecar: true,
+        ambient: false,
+        routes,
+    };
+    assert!(
+        report.to_text().contains("older release"),
+        "{}",
+        report.to_text()
+    );
     let failure = parse(&page, &request()).unwrap_err();
-    assert!(failure.to_string().contains("update the agent"), "{failure}");
+    assert!(
+        failure.to_string().contains("update the agent"),
+        "{failure}"
+    );
 }
 
 async fn run(arguments: &[&str]) -> Failure {
     let arguments = ["isthmus", "explain", "shop/web"].iter().chain(arguments);
-    verbs::run(Arguments::try_parse_from(arguments).unwrap()).await.unwrap_err()
+    verbs::run(Arguments::try_parse_from(arguments).unwrap())
+        .await
+        .unwrap_err()
 }
 
 #[tokio::test]
@@ -84,7 +109,10 @@ async fn request_needs_a_pod() {
         for request in [["--method", "GET"], ["--path", "/"], ["--header", "a: b"]] {
             let failure = run(&[client, &request].concat()).await;
             assert_eq!(failure.kind(), Kind::Usage);
-            assert!(failure.to_string().contains("--pod NAMESPACE/POD"), "{failure}");
+            assert!(
+                failure.to_string().contains("--pod NAMESPACE/POD"),
+                "{failure}"
+            );
         }
     }
 }

@@ -23,7 +23,14 @@ impl FakeCluster {
         self.write(&format!("{name}.sh"), &script);
         // Another test can fork while this one has the file open, and Linux does not execute a file that is open for writing.
         let path = self.0.path().join(name);
-        assert!(Command::new("cp").arg(path.with_extension("sh")).arg(&path).status().unwrap().success());
+        assert!(
+            Command::new("cp")
+                .arg(path.with_extension("sh"))
+                .arg(&path)
+                .status()
+                .unwrap()
+                .success()
+        );
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
     }
 
@@ -39,8 +46,14 @@ impl FakeCluster {
 
     pub(crate) fn isthmus(&self, arguments: &[&str]) -> Output {
         let mut isthmus = Command::new(env!("CARGO_BIN_EXE_isthmus"));
-        isthmus.env_clear().env("PATH", format!("{}:/usr/bin:/bin", self.0.path().display()));
-        isthmus.env("ISTHMUS_HOME", self.0.path()).args(arguments).output().unwrap()
+        isthmus
+            .env_clear()
+            .env("PATH", format!("{}:/usr/bin:/bin", self.0.path().display()));
+        isthmus
+            .env("ISTHMUS_HOME", self.0.path())
+            .args(arguments)
+            .output()
+            .unwrap()
     }
 }
 

@@ -23,13 +23,22 @@ use crate::fake_cluster::FakeCluster;
 /// Each cluster publishes the hosts at one address. `south` is down.
 fn catalog(east_address: &str) -> CatalogView {
     let mut catalog = CatalogView::default();
-    for (id, address, weight) in
-        [("east", east_address, 3), ("west", "2001:db8::2", 1), ("south", "192.0.2.3", 1)]
-    {
-        let ingress = IngressHost { addresses: [parse(address)].into(), alias: None, is_ready: true };
-        let published =
-            ["www.g.test", "*.apps.g.test", "new.g.test"].map(|host| (parse(host), ingress.clone()));
-        let weighted = HostGrant { priority: 0, weight: Some(weight) };
+    for (id, address, weight) in [
+        ("east", east_address, 3),
+        ("west", "2001:db8::2", 1),
+        ("south", "192.0.2.3", 1),
+    ] {
+        let ingress = IngressHost {
+            addresses: [parse(address)].into(),
+            alias: None,
+            is_ready: true,
+        };
+        let published = ["www.g.test", "*.apps.g.test", "new.g.test"]
+            .map(|host| (parse(host), ingress.clone()));
+        let weighted = HostGrant {
+            priority: 0,
+            weight: Some(weight),
+        };
         let grants = [
             ("www.g.test", HostGrant::default()),
             ("*.apps.g.test", weighted),
@@ -37,7 +46,10 @@ fn catalog(east_address: &str) -> CatalogView {
         ];
         let lease = match id {
             "south" => Lease::Expired { at: UnixMillis(0) },
-            _ => Lease::Held { instance: testing::instance(1), until: UnixMillis(10_000) },
+            _ => Lease::Held {
+                instance: testing::instance(1),
+                until: UnixMillis(10_000),
+            },
         };
         let host_grants = grants.map(|(host, grant)| (parse(host), grant)).into();
         catalog.view.upsert(Item::Cluster(Cluster {
@@ -55,7 +67,13 @@ async fn start_name_server(catalog: Option<&CatalogView>, name_servers: &[&str])
     let table = HostTable::default();
     if let Some(CatalogView { view, now, .. }) = catalog {
         let (cluster, inputs) = (&parse("east"), &FailoverInputs::default());
-        let caller = Caller { cluster, clusters: &view.clusters, inputs, loads: &NO_LOADS, now: *now };
+        let caller = Caller {
+            cluster,
+            clusters: &view.clusters,
+            inputs,
+            loads: &NO_LOADS,
+            now: *now,
+        };
         table.set(
             global_hosts(&view.clusters)
                 .into_iter()
@@ -64,8 +82,11 @@ async fn start_name_server(catalog: Option<&CatalogView>, name_servers: &[&str])
         );
     }
     let name_servers = name_servers.iter().map(|name| parse(name)).collect();
-    let options = AuthoritativeOptions::new(vec![parse("127.0.0.1:0")], parse("g.test"), name_servers);
-    let server = AuthoritativeServer::bind(&options, table, &mut Default::default()).await.unwrap();
+    let options =
+        AuthoritativeOptions::new(vec![parse("127.0.0.1:0")], parse("g.test"), name_servers);
+    let server = AuthoritativeServer::bind(&options, table, &mut Default::default())
+        .await
+        .unwrap();
     let address = *server.local_addrs().first().unwrap();
     tokio::spawn(server.run(std::future::pending()));
     address
@@ -76,11 +97,26 @@ async fn start_parent(port: u16, delegated: &[&str]) -> SocketAddr {
     let record = |name: &str, data| Record::from_rdata(parse(name), 60, data);
     let mut records = vec![
         record("test.", RData::NS(NS(parse("parent.test.")))),
-        record("test.", RData::SOA(SOA::new(parse("parent.test."), parse("parent.test."), 1, 1, 1, 1, 1))),
+        record(
+            "test.",
+            RData::SOA(SOA::new(
+                parse("parent.test."),
+                parse("parent.test."),
+                1,
+                1,
+                1,
+                1,
+                1,
+            )),
+        ),
         record("parent.test.", RData::A(parse("127.0.0.2"))),
         record("ns-east.test.", RData::A(parse("127.0.0.1"))),
     ];
-    records.extend(delegated.iter().map(|name| record("g.test.", RData::NS(NS(parse(name))))));
+    records.extend(
+        delegated
+            .iter()
+            .map(|name| record("g.test.", RData::NS(NS(parse(name))))),
+    );
     let socket = UdpSocket::bind(("127.0.0.2", port)).await.unwrap();
     let address = socket.local_addr().unwrap();
     tokio::spawn(async move {
@@ -92,24 +128,49 @@ async fn start_parent(port: u16, delegated: &[&str]) -> SocketAddr {
             let found = records
                 .iter()
                 .filter(|it| it.name == *query.name() && it.record_type() == query.query_type());
-            let is_referral = query.query_type() == RecordType::NS && query.name().to_ascii() == "g.test.";
-            (response.metadata.authoritative, response.metadata.recursion_available) = (!is_referral, true);
-            if is_referral { &mut response.authorities } else { &mut response.answers }
-                .extend(found.cloned());
-            socket.send_to(&response.to_vec().unwrap(), client).await.unwrap();
+            let is_referral =
+                query.query_type() == RecordType::NS && query.name().to_ascii() == "g.test.";
+            (
+                response.metadata.authoritative,
+                response.metadata.recursion_available,
+            ) = (!is_referral, true);
+            if is_referral {
+                &mut response.authorities
+            } else {
+                &mut response.answers
+            }
+            .extend(found.cloned());
+            socket
+                .send_to(&response.to_vec().unwrap(), client)
+                .await
+                .unwrap();
         }
     });
     address
 }
 
 fn directly(zone: &str, name: &str, address: SocketAddr) -> ZoneArgs {
-    let server = NameServerArg { name: parse(name), address: address.ip(), port: Some(address.port()) };
-    ZoneArgs { zone: parse(zone), resolver: None, name_servers: vec![server], port: 0 }
+    let server = NameServerArg {
+        name: parse(name),
+        address: address.ip(),
+        port: Some(address.port()),
+    };
+    ZoneArgs {
+        zone: parse(zone),
+        resolver: None,
+        name_servers: vec![server],
+        port: 0,
+    }
 }
 
 async fn through_parent(name_server: SocketAddr, delegated: &[&str]) -> ZoneArgs {
     let resolver = Some(start_parent(name_server.port(), delegated).await);
-    ZoneArgs { zone: parse("g.test"), resolver, name_servers: Vec::new(), port: name_server.port() }
+    ZoneArgs {
+        zone: parse("g.test"),
+        resolver,
+        name_servers: Vec::new(),
+        port: name_server.port(),
+    }
 }
 
 /// Asserts that each problem contains its expected text.
@@ -117,8 +178,18 @@ async fn assert_problems(arguments: &ZoneArgs, catalog: Option<&CatalogView>, ex
     let check = check_zone(arguments, catalog).await;
     let text = check.to_text();
     let problems = Vec::from_iter(text.lines().filter(|line| line.starts_with("Problem: ")));
-    assert_eq!((problems.len(), check.to_result().is_ok()), (expected.len(), expected.is_empty()), "{text}");
-    assert!(problems.iter().zip(expected).all(|(problem, expected)| problem.contains(expected)), "{text}");
+    assert_eq!(
+        (problems.len(), check.to_result().is_ok()),
+        (expected.len(), expected.is_empty()),
+        "{text}"
+    );
+    assert!(
+        problems
+            .iter()
+            .zip(expected)
+            .all(|(problem, expected)| problem.contains(expected)),
+        "{text}"
+    );
 }
 
 #[test]
@@ -129,17 +200,29 @@ fn hosts_show_the_answers_of_each_name_server() {
         "cluster": "east", "addresses": ["192.0.2.1"], "alias": null, "grant": {"priority": 0, "weight": 3},
         "state": "healthy", "answered_by": {"east": 750, "west": 750},
     });
-    assert_eq!(json!(report).pointer("/hosts/0/clusters/0"), Some(&expected));
+    assert_eq!(
+        json!(report).pointer("/hosts/0/clusters/0"),
+        Some(&expected)
+    );
 }
 
 #[tokio::test]
 async fn check_accepts_a_correct_delegation() {
     let catalog = catalog("192.0.2.1");
     let address = start_name_server(Some(&catalog), &["ns-east.test"]).await;
-    let check = json!(check_zone(&through_parent(address, &["NS-east.test."]).await, Some(&catalog)).await);
+    let check = json!(
+        check_zone(
+            &through_parent(address, &["NS-east.test."]).await,
+            Some(&catalog)
+        )
+        .await
+    );
     assert_eq!(check["problems"], json!([]));
     assert_eq!(check["hosts"], json!(["*.apps.g.test", "www.g.test"]));
-    assert_eq!(check["name_servers"], json!([{"name": "ns-east.test", "address": address, "healthy": true}]));
+    assert_eq!(
+        check["name_servers"],
+        json!([{"name": "ns-east.test", "address": address, "healthy": true}])
+    );
 }
 
 #[tokio::test]
@@ -148,7 +231,10 @@ async fn check_reports_faults_of_the_parent_zone() {
         (&[], &["the parent zone test does not delegate g.test"]),
         (
             &["ns-east.test.", "ns-west.test."],
-            &["ns-west.test has no address", "lists the name servers [ns-east.test], but"],
+            &[
+                "ns-west.test has no address",
+                "lists the name servers [ns-east.test], but",
+            ],
         ),
     ];
     for (delegated, expected) in cases {
@@ -166,13 +252,26 @@ async fn check_reports_faults_of_a_name_server() {
     ];
     let cases: [(_, _, &[&str]); 4] = [
         ("g.test", None, &["has no data for g.test"]),
-        ("h.test", Some(CatalogView::default()), &["is not authoritative for h.test (REFUSED)"]),
-        ("g.test", Some(CatalogView::default()), &["NXDOMAIN for *.apps.g.test", "NXDOMAIN for www.g.test"]),
+        (
+            "h.test",
+            Some(CatalogView::default()),
+            &["is not authoritative for h.test (REFUSED)"],
+        ),
+        (
+            "g.test",
+            Some(CatalogView::default()),
+            &["NXDOMAIN for *.apps.g.test", "NXDOMAIN for www.g.test"],
+        ),
         ("g.test", Some(catalog("192.0.2.99")), &foreign),
     ];
     for (zone, served, expected) in cases {
         let address = start_name_server(served.as_ref(), &["ns-east.test"]).await;
-        assert_problems(&directly(zone, "ns-east.test", address), Some(&current), expected).await;
+        assert_problems(
+            &directly(zone, "ns-east.test", address),
+            Some(&current),
+            expected,
+        )
+        .await;
     }
 }
 
@@ -199,7 +298,10 @@ async fn check_sets_the_exit_code_without_federation_servers() {
         ]);
         let text = String::from_utf8(output.stdout).unwrap();
         assert_eq!(output.status.code(), Some(code), "{text}");
-        assert!(text.contains("Note: the answers for the granted hosts were not tested"), "{text}");
+        assert!(
+            text.contains("Note: the answers for the granted hosts were not tested"),
+            "{text}"
+        );
     }
 }
 
@@ -215,28 +317,47 @@ fn service(name: Option<&str>, balancer: &Value) -> String {
 fn delegation_comes_from_flags_or_services() {
     let cluster = FakeCluster::new();
     cluster.write("east", &service(None, &json!({"ip": "192.0.2.53"})));
-    cluster.write("west", &service(Some("ns2.test"), &json!({"ip": "2001:db8::53"})));
-    cluster.write("cloud", &service(Some("ns2.test"), &json!({"hostname": "lb.test"})));
+    cluster.write(
+        "west",
+        &service(Some("ns2.test"), &json!({"ip": "2001:db8::53"})),
+    );
+    cluster.write(
+        "cloud",
+        &service(Some("ns2.test"), &json!({"hostname": "lb.test"})),
+    );
     cluster.write("unnamed", &service(None, &json!({"ip": "192.0.2.54"})));
     cluster.write("disabled", "");
     cluster.program("kubectl", "*'service isthmus-global-dns') cat \"$2\";;");
     let run = |arguments: &str| {
-        let output =
-            cluster.isthmus(&Vec::from_iter(["dns", "delegation"].into_iter().chain(arguments.split(' '))));
-        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        let output = cluster.isthmus(&Vec::from_iter(
+            ["dns", "delegation"]
+                .into_iter()
+                .chain(arguments.split(' ')),
+        ));
+        (
+            output.status.code().unwrap(),
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+        )
     };
     let records = "; Add these records to the parent zone, and then run: isthmus dns check g.test\n\
         g.test.       3600 IN NS   ns-east.test.\n\
         g.test.       3600 IN NS   ns2.test.\n\
         ns-east.test. 3600 IN A    192.0.2.53\n\
         ns2.test.     3600 IN AAAA 2001:db8::53\n";
-    assert_eq!(run("g.test --context east --context west"), (0, records.to_owned()));
+    assert_eq!(
+        run("g.test --context east --context west"),
+        (0, records.to_owned())
+    );
     assert_eq!(
         run("g.test --name-server ns2.test=2001:db8::53 --name-server ns-east.test=192.0.2.53"),
         (0, records.to_owned())
     );
     for (arguments, code, text) in [
-        ("g.test --context east", 0, "warning: east lists other name servers"),
+        (
+            "g.test --context east",
+            0,
+            "warning: east lists other name servers",
+        ),
         (
             "g.test --context west -o json",
             0,
@@ -246,11 +367,22 @@ fn delegation_comes_from_flags_or_services() {
         ("g.test --context cloud", 1, "has no external IP address"),
         ("g.test --context unnamed", 1, "globalDns.nameServer,"),
         ("g.test --context disabled", 5, "globalDns.enabled"),
-        ("g.test --name-server ns.g.test=192.0.2.53", 2, "inside the zone"),
-        ("g.test --name-server ns.test=192.0.2.53:5353", 2, "only port 53"),
+        (
+            "g.test --name-server ns.g.test=192.0.2.53",
+            2,
+            "inside the zone",
+        ),
+        (
+            "g.test --name-server ns.test=192.0.2.53:5353",
+            2,
+            "only port 53",
+        ),
         ("g.test", 2, "--context"),
     ] {
         let output = run(arguments);
-        assert!(output.0 == code && output.1.contains(text), "{arguments}: {output:?}");
+        assert!(
+            output.0 == code && output.1.contains(text),
+            "{arguments}: {output:?}"
+        );
     }
 }

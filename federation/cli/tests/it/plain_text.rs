@@ -21,7 +21,10 @@ fn clients_with_plain_text_are_listed_before_mtls_is_required() {
     insta::assert_snapshot!(clients.to_text());
     let policy = "{apiVersion: security.istio.io/v1, kind: PeerAuthentication, metadata: {name: a, namespace: shop}, spec: \
                   {selector: {matchLabels: {app: web}}, mtls: {mode: STRICT}, portLevelMtls: {9090: {mode: PERMISSIVE}}}}";
-    let refused = clients.refused_by(&analyze(&[("a.yaml".to_owned(), policy.into())], Default::default()));
+    let refused = clients.refused_by(&analyze(
+        &[("a.yaml".to_owned(), policy.into())],
+        Default::default(),
+    ));
     let refused: Vec<String> = refused.iter().map(ToString::to_string).collect();
     insta::assert_snapshot!(refused.join("\n"));
 }

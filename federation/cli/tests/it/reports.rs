@@ -27,7 +27,11 @@ use crate::sample::{catalog, service, visible_to};
 
 /// The text and the JSON output of a report.
 pub(crate) fn text_and_json(report: &impl Report) -> String {
-    format!("{}\n{}\n", report.to_text(), serde_json::to_string_pretty(report).unwrap())
+    format!(
+        "{}\n{}\n",
+        report.to_text(),
+        serde_json::to_string_pretty(report).unwrap()
+    )
 }
 
 fn response(server_id: u64, leader_id: Option<u64>) -> StatusResponse {
@@ -53,7 +57,12 @@ fn response(server_id: u64, leader_id: Option<u64>) -> StatusResponse {
 }
 
 fn server(id: u64, role: &'static str, state: ServerState) -> ServerRow {
-    ServerRow { id, role, api: format!("192.0.2.{id}:7400"), state }
+    ServerRow {
+        id,
+        role,
+        api: format!("192.0.2.{id}:7400"),
+        state,
+    }
 }
 
 fn up(id: u64) -> ServerState {
@@ -66,8 +75,11 @@ fn unreachable(cause: &str) -> ServerState {
 
 #[test]
 fn status_reports_a_healthy_federation() {
-    let servers =
-        vec![server(1, "follower", up(1)), server(2, "leader", up(2)), server(3, "follower", up(3))];
+    let servers = vec![
+        server(1, "follower", up(1)),
+        server(2, "leader", up(2)),
+        server(3, "follower", up(3)),
+    ];
     let status = Status::new(response(2, Some(2)), servers);
     assert_eq!(status.problems, []);
     insta::assert_snapshot!("status", text_and_json(&status));
@@ -78,28 +90,51 @@ fn status_lists_problems_first() {
     let mut lagging = response(1, Some(2));
     (lagging.revision, lagging.version) = (120, "0.0.9".to_owned());
     let mut first = response(2, Some(2));
-    first.expired =
-        vec![ExpiredCluster { id: "west".to_owned(), since_unix_millis: 1_799_999_000_000, exports: 7 }];
+    first.expired = vec![ExpiredCluster {
+        id: "west".to_owned(),
+        since_unix_millis: 1_799_999_000_000,
+        exports: 7,
+    }];
     let servers = vec![
         server(1, "follower", ServerState::Up(lagging.into())),
         server(2, "leader", up(2)),
         server(3, "follower", unreachable("no response within 5s")),
     ];
-    insta::assert_snapshot!("status_with_problems", text_and_json(&Status::new(first, servers)));
+    insta::assert_snapshot!(
+        "status_with_problems",
+        text_and_json(&Status::new(first, servers))
+    );
 }
 
 #[test]
 fn status_reports_a_missing_leader_or_quorum_first() {
     let followers = |states: [ServerState; 3]| -> Vec<ServerRow> {
-        (1..).zip(states).map(|(id, state)| server(id, "follower", state)).collect()
+        (1..)
+            .zip(states)
+            .map(|(id, state)| server(id, "follower", state))
+            .collect()
     };
-    let no_leader =
-        Status::new(response(1, None), followers([up(1), unreachable("refused"), unreachable("refused")]));
-    assert_eq!(no_leader.problems.first(), Some(&Problem::NoLeader { voters: 3, unreachable: 2 }.into()));
+    let no_leader = Status::new(
+        response(1, None),
+        followers([up(1), unreachable("refused"), unreachable("refused")]),
+    );
+    assert_eq!(
+        no_leader.problems.first(),
+        Some(
+            &Problem::NoLeader {
+                voters: 3,
+                unreachable: 2
+            }
+            .into()
+        )
+    );
     let mut isolated = response(1, Some(1));
     isolated.quorum_millis = Some(9_000);
     let no_quorum = Status::new(isolated, followers([up(1), up(2), up(3)]));
-    assert_eq!(no_quorum.problems, [Problem::NoQuorum { millis: 9_000 }.into()]);
+    assert_eq!(
+        no_quorum.problems,
+        [Problem::NoQuorum { millis: 9_000 }.into()]
+    );
     // A single server does not need a spare.
     let single = Status::new(response(2, Some(2)), vec![server(2, "leader", up(2))]);
     assert_eq!(single.problems, []);
@@ -118,14 +153,22 @@ fn services_shows_exporters_and_scopes() {
 #[test]
 fn clusters_and_services_show_the_next_step_when_empty() {
     let empty = CatalogView::default();
-    let text = format!("{}{}", clusters::report(&empty).to_text(), services::report(&empty).to_text());
+    let text = format!(
+        "{}{}",
+        clusters::report(&empty).to_text(),
+        services::report(&empty).to_text()
+    );
     insta::assert_snapshot!("empty", text);
 }
 
 #[test]
 fn explain_shows_the_routing_with_reasons() {
-    let report =
-        explain::report(&catalog(), &visible_to("east"), &service("demo/whoami"), &"east".parse().unwrap());
+    let report = explain::report(
+        &catalog(),
+        &visible_to("east"),
+        &service("demo/whoami"),
+        &"east".parse().unwrap(),
+    );
     assert!(report.to_result().is_ok());
     insta::assert_snapshot!("explain", text_and_json(&report));
 }
@@ -139,8 +182,12 @@ fn explain_fails_for_unreachable_services() {
     ];
     let mut all = String::new();
     for (name, outcome, kind) in cases {
-        let report =
-            explain::report(&catalog(), &visible_to("east"), &service(name), &"east".parse().unwrap());
+        let report = explain::report(
+            &catalog(),
+            &visible_to("east"),
+            &service(name),
+            &"east".parse().unwrap(),
+        );
         assert_eq!(report.outcome, outcome, "{name}");
         let failure = report.to_result().unwrap_err();
         assert_eq!(failure.kind(), kind, "{name}");
@@ -151,16 +198,29 @@ fn explain_fails_for_unreachable_services() {
 
 #[test]
 fn explain_names_ports_that_gateways_do_not_forward() {
-    let end_to_end = MtlsMode::EndToEnd { identities: Default::default() };
+    let end_to_end = MtlsMode::EndToEnd {
+        identities: Default::default(),
+    };
     for (protocol, mtls, expected) in [
         (Protocol::Udp, MtlsMode::Gateway, None),
-        (Protocol::Udp, end_to_end, Some("the endpoints require mTLS, which does not exist for UDP")),
-        (Protocol::Sctp, MtlsMode::Gateway, Some("gateways do not forward SCTP")),
+        (
+            Protocol::Udp,
+            end_to_end,
+            Some("the endpoints require mTLS, which does not exist for UDP"),
+        ),
+        (
+            Protocol::Sctp,
+            MtlsMode::Gateway,
+            Some("gateways do not forward SCTP"),
+        ),
     ] {
         let (id, mut visible) = (service("demo/whoami"), visible_to("east"));
         let exporters = visible.view.exports.get_or_insert_with(&id, Arc::default);
         for export in Arc::make_mut(exporters).values_mut().map(Arc::make_mut) {
-            export.ports.iter_mut().for_each(|port| port.protocol = protocol);
+            export
+                .ports
+                .iter_mut()
+                .for_each(|port| port.protocol = protocol);
             export.mtls = mtls.clone();
         }
         let report = explain::report(&catalog(), &visible, &id, &"east".parse().unwrap());
@@ -182,17 +242,32 @@ fn dns_explain_shows_the_answer_and_its_reason() {
         ("x.clusterset.local", "A", false),
         ("www.example.org", "A", true),
     ] {
-        let report =
-            dns::report(&catalog(), &visible_to("east"), name, record_type, &"east".parse().unwrap())
-                .unwrap();
+        let report = dns::report(
+            &catalog(),
+            &visible_to("east"),
+            name,
+            record_type,
+            &"east".parse().unwrap(),
+        )
+        .unwrap();
         assert_eq!(report.to_result().is_ok(), exists, "{name}");
         all.push_str(&report.to_text());
     }
     insta::assert_snapshot!("dns_explain", all);
-    let invalid =
-        |name, kind| dns::report(&catalog(), &visible_to("east"), name, kind, &"east".parse().unwrap());
+    let invalid = |name, kind| {
+        dns::report(
+            &catalog(),
+            &visible_to("east"),
+            name,
+            kind,
+            &"east".parse().unwrap(),
+        )
+    };
     assert_eq!(invalid("a..b", "A").unwrap_err().kind(), Kind::Usage);
-    assert_eq!(invalid("echo.demo", "address").unwrap_err().kind(), Kind::Usage);
+    assert_eq!(
+        invalid("echo.demo", "address").unwrap_err().kind(),
+        Kind::Usage
+    );
 }
 
 #[test]
@@ -204,10 +279,22 @@ fn simulate_fails_if_a_service_loses_all_endpoints() {
     let drained = simulate("drained(west)", Some("demo/whoami")).unwrap();
     assert!(drained.to_result().is_ok());
     let down = simulate("down(west), ready(east/demo/whoami)=0%", None).unwrap();
-    assert!(down.to_result().unwrap_err().to_string().contains("would have no healthy endpoints"));
-    insta::assert_snapshot!("simulation", format!("{}\n{}", text_and_json(&drained), down.to_text()));
+    assert!(
+        down.to_result()
+            .unwrap_err()
+            .to_string()
+            .contains("would have no healthy endpoints")
+    );
+    insta::assert_snapshot!(
+        "simulation",
+        format!("{}\n{}", text_and_json(&drained), down.to_text())
+    );
     for (scenario, service) in [("down(north)", None), ("down(west)", Some("demo/nothing"))] {
-        assert_eq!(simulate(scenario, service).unwrap_err().kind(), Kind::NotFound, "{scenario}");
+        assert_eq!(
+            simulate(scenario, service).unwrap_err().kind(),
+            Kind::NotFound,
+            "{scenario}"
+        );
     }
 }
 
@@ -290,7 +377,9 @@ fn version_does_not_need_a_server() {
 #[test]
 fn traffic_shows_rates_and_latencies() {
     let mut latencies = Latencies::default();
-    [470, 4_700, 47_000].into_iter().for_each(|micros| latencies.record(micros, 1));
+    [470, 4_700, 47_000]
+        .into_iter()
+        .for_each(|micros| latencies.record(micros, 1));
     let gateway = TrafficStats {
         connections: 12,
         failed_connections: 3,
@@ -298,30 +387,71 @@ fn traffic_shows_rates_and_latencies() {
         latencies,
         ..TrafficStats::default()
     };
-    let envoy =
-        TrafficStats { requests: 600, connections: 2, bytes_received: 60_000_000, ..TrafficStats::default() };
-    let retried = TrafficStats { failed_attempts: 4, ..TrafficStats::default() };
-    let calls = [(Some("west"), gateway), (None, envoy), (Some("south"), retried)];
+    let envoy = TrafficStats {
+        requests: 600,
+        connections: 2,
+        bytes_received: 60_000_000,
+        ..TrafficStats::default()
+    };
+    let retried = TrafficStats {
+        failed_attempts: 4,
+        ..TrafficStats::default()
+    };
+    let calls = [
+        (Some("west"), gateway),
+        (None, envoy),
+        (Some("south"), retried),
+    ];
     let calls = calls.map(|(target, stats)| {
-        import_to_wire((&(service("demo/echo"), target.map(|target| target.parse().unwrap())), &stats))
+        import_to_wire((
+            &(
+                service("demo/echo"),
+                target.map(|target| target.parse().unwrap()),
+            ),
+            &stats,
+        ))
     });
-    let east = CallerTraffic { caller: "east".to_owned(), interval_millis: 5_000, calls: calls.into() };
+    let east = CallerTraffic {
+        caller: "east".to_owned(),
+        interval_millis: 5_000,
+        calls: calls.into(),
+    };
     let flow = |from: &str, to: &str, bytes_per_second, retransmitted_ppm| Flow {
         from: from.to_owned(),
         to: to.to_owned(),
         bytes_per_second,
         retransmitted_ppm,
     };
-    let flows = vec![flow("east", "west", 18_000, Some(1_200)), flow("west", "east", 12_000_000, None)];
-    let response = TrafficResponse { callers: vec![east], flows };
-    insta::assert_snapshot!("traffic", text_and_json(&traffic::report(response).unwrap()));
+    let flows = vec![
+        flow("east", "west", 18_000, Some(1_200)),
+        flow("west", "east", 12_000_000, None),
+    ];
+    let response = TrafficResponse {
+        callers: vec![east],
+        flows,
+    };
+    insta::assert_snapshot!(
+        "traffic",
+        text_and_json(&traffic::report(response).unwrap())
+    );
 }
 
 #[test]
 fn check_fails_with_the_problems() {
-    let lagging = Problem::ServerLagging { server: 3, entries: 5_000 };
+    let lagging = Problem::ServerLagging {
+        server: 3,
+        entries: 5_000,
+    };
     let problems = || vec![Finding::from(lagging.clone())];
-    let check = |critical_only| Check::new(problems(), Options { wait: None, critical_only });
+    let check = |critical_only| {
+        Check::new(
+            problems(),
+            Options {
+                wait: None,
+                critical_only,
+            },
+        )
+    };
     insta::assert_snapshot!("check", text_and_json(&check(false)));
     assert_eq!(check(false).to_result().unwrap_err().kind(), Kind::Refused);
     assert!(check(true).healthy && check(true).to_result().is_ok());
@@ -330,7 +460,13 @@ fn check_fails_with_the_problems() {
 #[test]
 fn status_reports_the_servers_that_the_leader_finds_stalled() {
     let reports = |id, stalled| {
-        ServerState::Up(StatusResponse { stalled_servers: vec![stalled], ..response(id, Some(2)) }.into())
+        ServerState::Up(
+            StatusResponse {
+                stalled_servers: vec![stalled],
+                ..response(id, Some(2))
+            }
+            .into(),
+        )
     };
     let servers = vec![
         server(1, "follower", up(1)),
@@ -338,7 +474,16 @@ fn status_reports_the_servers_that_the_leader_finds_stalled() {
         server(3, "follower", reports(3, 1)),
     ];
     let status = Status::new(response(1, Some(2)), servers);
-    let problems: Vec<_> =
-        status.problems.iter().map(|found| (found.problem.code(), found.problem.subject())).collect();
-    assert_eq!(problems, [("no_spare", String::new()), ("server_stalled", "server 3".to_owned())]);
+    let problems: Vec<_> = status
+        .problems
+        .iter()
+        .map(|found| (found.problem.code(), found.problem.subject()))
+        .collect();
+    assert_eq!(
+        problems,
+        [
+            ("no_spare", String::new()),
+            ("server_stalled", "server 3".to_owned())
+        ]
+    );
 }

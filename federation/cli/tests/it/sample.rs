@@ -7,8 +7,8 @@ use std::sync::Arc;
 use federation_cli::catalog::CatalogView;
 use federation_model::testing::{self, parse};
 use federation_model::{
-    Cluster, ClusterId, Export, ExportKind, ExportScope, FederationView, Item, Lease, MtlsMode, Revision,
-    ServiceId, ServicePort, UnixMillis, VipRanges,
+    Cluster, ClusterId, Export, ExportKind, ExportScope, FederationView, Item, Lease, MtlsMode,
+    Revision, ServiceId, ServicePort, UnixMillis, VipRanges,
 };
 
 const NOW: u64 = 1_000_000_000;
@@ -20,11 +20,18 @@ pub(crate) fn service(text: &str) -> ServiceId {
 
 /// The whole catalog.
 pub(crate) fn catalog() -> CatalogView {
-    let mut view = FederationView { revision: Revision(120), ..FederationView::default() };
+    let mut view = FederationView {
+        revision: Revision(120),
+        ..FederationView::default()
+    };
     for item in items() {
         view.upsert(item);
     }
-    CatalogView { view, now: UnixMillis(NOW), ..CatalogView::default() }
+    CatalogView {
+        view,
+        now: UnixMillis(NOW),
+        ..CatalogView::default()
+    }
 }
 
 /// The part of the catalog that one cluster may see.
@@ -32,12 +39,20 @@ pub(crate) fn visible_to(cluster: &str) -> CatalogView {
     let cluster: ClusterId = cluster.parse().unwrap();
     let mut visible = catalog();
     let all = std::mem::take(&mut visible.view.exports);
-    for export in all.values().flat_map(|exporters| exporters.values()).filter(|e| e.visible_to(&cluster)) {
+    for export in all
+        .values()
+        .flat_map(|exporters| exporters.values())
+        .filter(|e| e.visible_to(&cluster))
+    {
         visible.view.upsert(Item::Export(Arc::clone(export)));
     }
     let vips = std::mem::take(&mut visible.view.vips);
-    let with_export = vips.iter().filter(|(service, _)| visible.view.exports.contains_key(*service));
-    visible.view.vips = with_export.map(|(service, vip)| (service.clone(), *vip)).collect();
+    let with_export = vips
+        .iter()
+        .filter(|(service, _)| visible.view.exports.contains_key(*service));
+    visible.view.vips = with_export
+        .map(|(service, vip)| (service.clone(), *vip))
+        .collect();
     visible
 }
 
@@ -61,19 +76,35 @@ fn items() -> Vec<Item> {
             ..export("west", "demo/whoami", 2, 3)
         },
         export("south", "demo/whoami", 4, 4),
-        Export { kind: ExportKind::Headless, ..export("west", "demo/peers", 2, 2) },
+        Export {
+            kind: ExportKind::Headless,
+            ..export("west", "demo/peers", 2, 2)
+        },
         Export {
             scope: ExportScope::Clusters([parse("south")].into()),
-            mtls: MtlsMode::EndToEnd { identities: Default::default() },
+            mtls: MtlsMode::EndToEnd {
+                identities: Default::default(),
+            },
             ..export("west", "demo/reports", 1, 1)
         },
         export("west", "demo/asleep", 0, 2),
     ];
-    let held = Lease::Held { instance: testing::instance(1), until: UnixMillis(NOW + 7_500) };
-    let expired = Lease::Expired { at: UnixMillis(NOW - 240_000) };
+    let held = Lease::Held {
+        instance: testing::instance(1),
+        until: UnixMillis(NOW + 7_500),
+    };
+    let expired = Lease::Expired {
+        at: UnixMillis(NOW - 240_000),
+    };
     let vip = |index, name: &str| Item::Vip(service(name), VipRanges::DEFAULT.nth(index).unwrap());
     let mut items = vec![
-        cluster("east", "192.0.2.4:15443", held.clone(), "eu-1", Some("eu-1a")),
+        cluster(
+            "east",
+            "192.0.2.4:15443",
+            held.clone(),
+            "eu-1",
+            Some("eu-1a"),
+        ),
         cluster("west", "192.0.2.4:15443", held, "us-1", Some("us-1a")),
         cluster("south", "192.0.2.5:15443", expired, "eu-1", None),
         vip(0, "demo/whoami"),
@@ -83,7 +114,8 @@ fn items() -> Vec<Item> {
         vip(4, "demo/forgotten"),
     ];
     items.extend(
-        ["east.lab", "west.lab", "south.lab"].map(|name| Item::Bundle(testing::bundle(name, 1, &[0]))),
+        ["east.lab", "west.lab", "south.lab"]
+            .map(|name| Item::Bundle(testing::bundle(name, 1, &[0]))),
     );
     items.extend(exports.map(|export| Item::Export(Arc::new(export))));
     items

@@ -14,9 +14,14 @@ fn backup() -> Vec<u8> {
     let at = UnixMillis(1_800_000_000_000);
     state.apply(
         Revision(9),
-        &Batch { at, commands: vec![Command::RegisterCluster(testing::registration("east", 1))] },
+        &Batch {
+            at,
+            commands: vec![Command::RegisterCluster(testing::registration("east", 1))],
+        },
     );
-    Backup::of(state, "lab".parse().unwrap(), at, "0.1.0".to_owned()).to_bytes().unwrap()
+    Backup::of(state, "lab".parse().unwrap(), at, "0.1.0".to_owned())
+        .to_bytes()
+        .unwrap()
 }
 
 #[test]
@@ -26,18 +31,33 @@ fn inspect_shows_the_content_of_a_backup() {
     fs::write(&file, backup()).unwrap();
     let summary = snapshot::inspect(&file).unwrap();
     // The actual size depends on the encoding.
-    let summary = BackupSummary { file: "catalog.backup".into(), bytes: 1_000, ..summary };
-    let text = format!("{}\n{}\n", summary.to_text(), serde_json::to_string_pretty(&summary).unwrap());
+    let summary = BackupSummary {
+        file: "catalog.backup".into(),
+        bytes: 1_000,
+        ..summary
+    };
+    let text = format!(
+        "{}\n{}\n",
+        summary.to_text(),
+        serde_json::to_string_pretty(&summary).unwrap()
+    );
     insta::assert_snapshot!("snapshot", text);
 }
 
 #[test]
 fn restore_needs_an_empty_data_directory() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, data) = (dir.path().join("catalog.backup"), dir.path().join("new/data"));
+    let (file, data) = (
+        dir.path().join("catalog.backup"),
+        dir.path().join("new/data"),
+    );
     fs::write(&file, backup()).unwrap();
     let restored = snapshot::restore(&file, &data).unwrap();
-    assert!(restored.to_text().contains("clusterset lab (revision 9)"), "{}", restored.to_text());
+    assert!(
+        restored.to_text().contains("clusterset lab (revision 9)"),
+        "{}",
+        restored.to_text()
+    );
     assert_eq!(fs::read(data.join(RESTORE_FILE)).unwrap(), backup());
     assert_eq!(fs::read_dir(&data).unwrap().count(), 1);
 
@@ -52,9 +72,15 @@ fn invalid_backups_are_rejected_before_anything_is_written() {
     let (file, data) = (dir.path().join("invalid"), dir.path().join("data"));
     let backup = backup();
     let truncated = backup.get(..backup.len() / 2).unwrap().to_vec();
-    for (bytes, expected) in [(b"apiVersion: v1".to_vec(), "is not a"), (truncated, "is damaged")] {
+    for (bytes, expected) in [
+        (b"apiVersion: v1".to_vec(), "is not a"),
+        (truncated, "is damaged"),
+    ] {
         fs::write(&file, bytes).unwrap();
-        for failure in [snapshot::inspect(&file).unwrap_err(), snapshot::restore(&file, &data).unwrap_err()] {
+        for failure in [
+            snapshot::inspect(&file).unwrap_err(),
+            snapshot::restore(&file, &data).unwrap_err(),
+        ] {
             assert!(failure.to_string().contains(expected), "{failure}");
         }
         assert!(!data.exists());

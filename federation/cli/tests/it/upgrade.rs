@@ -30,7 +30,8 @@ const FIRST_CHANGE: &str = "upgrading the CRDs and agents";
 /// Upgrades a cluster with one route, whose running agent reports these problems.
 fn upgrade(regex: &str, reported: Value, arguments: &[&str]) -> (Output, String) {
     let cluster = FakeCluster::new();
-    let rule = json!({"match": [{"uri": {"regex": regex}}], "route": [{"destination": {"host": "web"}}]});
+    let rule =
+        json!({"match": [{"uri": {"regex": regex}}], "route": [{"destination": {"host": "web"}}]});
     let route = json!({
         "apiVersion": "networking.istio.io/v1",
         "kind": "VirtualService",
@@ -38,9 +39,15 @@ fn upgrade(regex: &str, reported: Value, arguments: &[&str]) -> (Output, String)
         "spec": {"hosts": ["web"], "http": [rule]},
     });
     cluster.write("objects.json", &route.to_string());
-    let agent = forward_to_agent(vec![("/status", json!({"source": {"problems": reported}}).to_string())]);
+    let agent = forward_to_agent(vec![(
+        "/status",
+        json!({"source": {"problems": reported}}).to_string(),
+    )]);
     cluster.program("helm", HELM);
-    cluster.program("kubectl", &format!("{KUBECTL}\n{agent}\n*'get --ignore-not-found'*) ;;"));
+    cluster.program(
+        "kubectl",
+        &format!("{KUBECTL}\n{agent}\n*'get --ignore-not-found'*) ;;"),
+    );
     let output = cluster.isthmus(&[&["upgrade", "--context=east"], arguments].concat());
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     (output, errors)
@@ -51,10 +58,21 @@ const BEYOND_RE2: &str = "/[a-z]{1,1024}";
 #[test]
 fn upgrade_stops_before_it_breaks_a_resource() {
     let (output, errors) = upgrade(BEYOND_RE2, json!([]), &["-o", "json"]);
-    assert!(errors.contains("VirtualService shop/web  yes") && errors.contains("add --force"), "{errors}");
-    assert!(output.status.code() == Some(1) && !errors.contains(FIRST_CHANGE), "{errors}");
+    assert!(
+        errors.contains("VirtualService shop/web  yes") && errors.contains("add --force"),
+        "{errors}"
+    );
+    assert!(
+        output.status.code() == Some(1) && !errors.contains(FIRST_CHANGE),
+        "{errors}"
+    );
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let field = |name: &str| report.pointer(&format!("/affected_resources/0/{name}")).cloned().unwrap();
+    let field = |name: &str| {
+        report
+            .pointer(&format!("/affected_resources/0/{name}"))
+            .cloned()
+            .unwrap()
+    };
     assert_eq!(
         Value::from(["context", "object", "reason", "new"].map(field).to_vec()),
         json!(["east", "VirtualService shop/web", "field", true])
@@ -64,7 +82,10 @@ fn upgrade_stops_before_it_breaks_a_resource() {
 #[test]
 fn dry_run_lists_the_resources_beside_the_manifests() {
     let (output, errors) = upgrade(BEYOND_RE2, json!([]), &["--dry-run"]);
-    assert!(output.status.success() && errors.contains("VirtualService shop/web"), "{errors}");
+    assert!(
+        output.status.success() && errors.contains("VirtualService shop/web"),
+        "{errors}"
+    );
     assert_eq!(output.stdout, b"kind: Deployment");
 }
 
@@ -78,6 +99,10 @@ fn upgrade_continues_with_force_or_without_a_new_problem() {
     ] {
         let (_, errors) = upgrade(regex, reported, arguments);
         assert!(errors.contains(FIRST_CHANGE), "{errors}");
-        assert_eq!(errors.contains("VirtualService shop/web"), is_listed, "{errors}");
+        assert_eq!(
+            errors.contains("VirtualService shop/web"),
+            is_listed,
+            "{errors}"
+        );
     }
 }

@@ -4,18 +4,28 @@ use proptest::prelude::*;
 use super::*;
 
 fn store(directory: &Path) -> Store {
-    Store::new(directory.join("view"), "lab".parse().unwrap(), "east".parse().unwrap())
+    Store::new(
+        directory.join("view"),
+        "lab".parse().unwrap(),
+        "east".parse().unwrap(),
+    )
 }
 
 fn view() -> FederationView {
-    let mut view = FederationView { revision: Revision(42), ..FederationView::default() };
+    let mut view = FederationView {
+        revision: Revision(42),
+        ..FederationView::default()
+    };
     view.upsert(Item::Bundle(Bundle::new(
         "west.lab".parse().unwrap(),
         vec![federation_model::bundle::CaCertificate(vec![1, 2, 3])],
         1,
         300,
     )));
-    let vip = Vip { v4: "240.240.0.1".parse().unwrap(), v6: "fd69:7374:686d::1".parse().unwrap() };
+    let vip = Vip {
+        v4: "240.240.0.1".parse().unwrap(),
+        v6: "fd69:7374:686d::1".parse().unwrap(),
+    };
     view.upsert(Item::Vip("demo/echo".parse().unwrap(), vip));
     view
 }
@@ -27,7 +37,10 @@ fn saved_view_can_be_loaded() {
     assert!(store.load().unwrap().is_none());
     store.save(&view()).unwrap();
     assert_eq!(store.load().unwrap(), Some(view()));
-    let newer = FederationView { revision: Revision(43), ..view() };
+    let newer = FederationView {
+        revision: Revision(43),
+        ..view()
+    };
     store.save(&newer).unwrap();
     assert_eq!(store.load().unwrap(), Some(newer));
 }
@@ -41,7 +54,11 @@ fn truncated_file_is_reported_as_damaged() {
     for length in 0..bytes.len() {
         std::fs::write(store.path(), &bytes[..length]).unwrap();
         let error = store.load().unwrap_err();
-        let expected = if length < MAGIC.len() { "is not a saved view" } else { "is damaged" };
+        let expected = if length < MAGIC.len() {
+            "is not a saved view"
+        } else {
+            "is damaged"
+        };
         assert!(error.to_string().contains(expected), "{length}: {error}");
     }
 }
@@ -52,15 +69,25 @@ fn files_of_other_clusters_and_later_versions_are_rejected() {
     let store = store(directory.path());
     store.save(&view()).unwrap();
 
-    let west = Store::new(store.path(), "lab".parse().unwrap(), "west".parse().unwrap());
+    let west = Store::new(
+        store.path(),
+        "lab".parse().unwrap(),
+        "west".parse().unwrap(),
+    );
     assert!(matches!(west.load(), Err(LoadError::OtherCluster { .. })));
-    let other = Store::new(store.path(), "prod".parse().unwrap(), "east".parse().unwrap());
+    let other = Store::new(
+        store.path(),
+        "prod".parse().unwrap(),
+        "east".parse().unwrap(),
+    );
     assert!(matches!(other.load(), Err(LoadError::OtherCluster { .. })));
 
     let mut bytes = std::fs::read(store.path()).unwrap();
     bytes[MAGIC.len()] = VERSION + 1;
     std::fs::write(store.path(), &bytes).unwrap();
-    assert!(matches!(store.load(), Err(LoadError::UnsupportedVersion { found, .. }) if found == VERSION + 1));
+    assert!(
+        matches!(store.load(), Err(LoadError::UnsupportedVersion { found, .. }) if found == VERSION + 1)
+    );
 
     std::fs::write(store.path(), b"apiVersion: v1").unwrap();
     assert!(matches!(store.load(), Err(LoadError::UnknownFormat(_))));

@@ -14,7 +14,9 @@ impl Generations {
     /// Returns a generation above all previous ones and above that on the servers, and not below the clock.
     pub(super) fn next(&mut self, now: UnixMillis, on_servers: Option<Generation>) -> Generation {
         let after = |generation: u64| generation.saturating_add(1);
-        self.last = after(self.last).max(now.0).max(on_servers.map_or(0, |generation| after(generation.0)));
+        self.last = after(self.last)
+            .max(now.0)
+            .max(on_servers.map_or(0, |generation| after(generation.0)));
         Generation(self.last)
     }
 
@@ -31,8 +33,11 @@ mod tests {
     #[test]
     fn generations_increase_when_the_clock_does_not() {
         let mut generations = Generations::default();
-        let mut next =
-            |now, on_servers: Option<u64>| generations.next(UnixMillis(now), on_servers.map(Generation)).0;
+        let mut next = |now, on_servers: Option<u64>| {
+            generations
+                .next(UnixMillis(now), on_servers.map(Generation))
+                .0
+        };
         assert_eq!(next(1_000, None), 1_000);
         assert_eq!(next(1_000, None), 1_001);
         assert_eq!(next(500, Some(1_000)), 1_002);

@@ -29,11 +29,20 @@ pub(super) struct SentOffer {
 impl Offers {
     /// Divides exports into offers and returns the numbers of these. There is at least one offer, for the bundle.
     pub(super) fn new(services: Vec<ServiceId>) -> (Self, Vec<usize>) {
-        let mut pending: BTreeMap<usize, Vec<ServiceId>> =
-            services.chunks(MAX_EXPORTS).map(<[_]>::to_vec).enumerate().collect();
+        let mut pending: BTreeMap<usize, Vec<ServiceId>> = services
+            .chunks(MAX_EXPORTS)
+            .map(<[_]>::to_vec)
+            .enumerate()
+            .collect();
         pending.entry(0).or_default();
         let numbers = pending.keys().copied().collect();
-        (Self { pending, sent: VecDeque::new() }, numbers)
+        (
+            Self {
+                pending,
+                sent: VecDeque::new(),
+            },
+            numbers,
+        )
     }
 
     /// Creates the message for an offer. The first one also contains the bundle.
@@ -44,8 +53,10 @@ impl Offers {
         current_export: impl Fn(&ServiceId) -> Option<Arc<Export>>,
     ) -> wire::Offer {
         let services = self.pending.remove(&number).unwrap_or_default();
-        let exports: Vec<(ServiceId, Arc<Export>)> =
-            services.into_iter().filter_map(|id| current_export(&id).map(|export| (id, export))).collect();
+        let exports: Vec<(ServiceId, Arc<Export>)> = services
+            .into_iter()
+            .filter_map(|id| current_export(&id).map(|export| (id, export)))
+            .collect();
         let bundle = if number == 0 { bundle.cloned() } else { None };
         let offered = |(id, export): &(ServiceId, Arc<Export>)| wire::OfferedExport {
             service: Some(id.into()),
@@ -53,7 +64,10 @@ impl Offers {
         };
         let offer = wire::Offer {
             exports: exports.iter().map(offered).collect(),
-            bundle_hash: bundle.as_ref().map(|b| ContentHash::of_bundle(b).to_vec()).unwrap_or_default(),
+            bundle_hash: bundle
+                .as_ref()
+                .map(|b| ContentHash::of_bundle(b).to_vec())
+                .unwrap_or_default(),
         };
         self.sent.push_back(SentOffer { bundle, exports });
         offer

@@ -53,9 +53,15 @@ impl Publisher {
             }
             // Warns only when an established stream is lost, not for each failed attempt to reconnect.
             if succeeded {
-                tracing::warn!(error = problem, "publish stream interrupted, trying the next server");
+                tracing::warn!(
+                    error = problem,
+                    "publish stream interrupted, trying the next server"
+                );
             } else {
-                tracing::debug!(error = problem, "cannot open a publish stream, trying the next server");
+                tracing::debug!(
+                    error = problem,
+                    "cannot open a publish stream, trying the next server"
+                );
             }
             self.status.send_modify(|status| {
                 status.server = None;
@@ -71,19 +77,29 @@ impl Publisher {
         tracker: &mut Tracker,
         succeeded: &mut bool,
     ) -> Result<Infallible, ClientError> {
-        let Connection { server, mut stub, activity } = connection;
+        let Connection {
+            server,
+            mut stub,
+            activity,
+        } = connection;
         let server = server.as_str();
         let timing = self.connector.timing;
-        let ended = || ClientError::StreamEnded { server: server.to_owned() };
+        let ended = || ClientError::StreamEnded {
+            server: server.to_owned(),
+        };
         tracker.start_stream();
         let (sender, requests) = mpsc::channel(MAX_IN_FLIGHT);
         // The server may wait for the hello before it accepts the call.
         if let Some(hello) = self.next_request(tracker) {
             sender.send(hello).await.map_err(|_| ended())?;
         }
-        let mut responses =
-            call(server, &activity, timing.response_timeout, stub.publish(ReceiverStream::new(requests)))
-                .await?;
+        let mut responses = call(
+            server,
+            &activity,
+            timing.response_timeout,
+            stub.publish(ReceiverStream::new(requests)),
+        )
+        .await?;
         self.status.send_modify(|status| {
             status.server = Some(server.to_owned());
             status.problem = None;
@@ -99,8 +115,8 @@ impl Publisher {
         let mut publication_closed = false;
         loop {
             let waiting = tracker.unanswered() > 0;
-            let limit =
-                timing.response_timeout + transfer_time(MAX_ROUND_TRIP, sent_bytes.saturating_mul(TRANSFERS));
+            let limit = timing.response_timeout
+                + transfer_time(MAX_ROUND_TRIP, sent_bytes.saturating_mul(TRANSFERS));
             tokio::select! {
                 // Reads responses first. Otherwise client and server could block each other with full buffers.
                 biased;
@@ -147,13 +163,18 @@ impl Publisher {
         let publication = self.publication.borrow();
         let cluster = &publication.registration.cluster;
         let on_servers = |id: &ServiceId| -> Option<Generation> {
-            view.exports.get(id).and_then(|exporters| exporters.get(cluster)).map(|export| export.generation)
+            view.exports
+                .get(id)
+                .and_then(|exporters| exporters.get(cluster))
+                .map(|export| export.generation)
         };
         tracker.next_request(now(), on_servers)
     }
 }
 
 fn now() -> UnixMillis {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
     UnixMillis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }

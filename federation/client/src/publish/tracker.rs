@@ -62,11 +62,22 @@ impl Tracker {
         version: String,
         status: watch::Sender<PublishStatus>,
     ) -> Self {
-        let entry = |export: &Arc<Export>| Entry { export: Some(Arc::clone(export)), generation: None };
-        let entries = publication.exports.iter().map(|(id, export)| (id.clone(), entry(export))).collect();
+        let entry = |export: &Arc<Export>| Entry {
+            export: Some(Arc::clone(export)),
+            generation: None,
+        };
+        let entries = publication
+            .exports
+            .iter()
+            .map(|(id, export)| (id.clone(), entry(export)))
+            .collect();
         status.send_modify(|status| {
             status.bundle = publication.bundle.as_ref().map(|_| ItemState::Pending);
-            status.exports = publication.exports.keys().map(|id| (id.clone(), ItemState::Pending)).collect();
+            status.exports = publication
+                .exports
+                .keys()
+                .map(|id| (id.clone(), ItemState::Pending))
+                .collect();
         });
         Self {
             publication,
@@ -86,14 +97,22 @@ impl Tracker {
 
     /// Starts a new stream with a hello. The response decides what follows, see [`Self::hello_accepted`].
     pub(super) fn start_stream(&mut self) {
-        (self.unanswered, self.unanswered_hellos, self.unanswered_bundles) = (0, 0, 0);
+        (
+            self.unanswered,
+            self.unanswered_hellos,
+            self.unanswered_bundles,
+        ) = (0, 0, 0);
         self.rejected.clear();
         self.queue.clear();
         (self.offers, self.bases) = (None, None);
         self.queue.push(QueuedItem::Hello);
         // The sync point withdraws all exports that this stream does not mention.
-        let withdrawn: Vec<_> =
-            self.entries.iter().filter(|(_, e)| e.export.is_none()).map(|(id, _)| id.clone()).collect();
+        let withdrawn: Vec<_> = self
+            .entries
+            .iter()
+            .filter(|(_, e)| e.export.is_none())
+            .map(|(id, _)| id.clone())
+            .collect();
         for id in &withdrawn {
             self.entries.remove(id);
         }
@@ -109,7 +128,10 @@ impl Tracker {
     fn hello_accepted(&mut self, features: &[i32]) {
         let supports = |feature: wire::Feature| features.contains(&feature.into());
         self.bases = supports(wire::Feature::Patch).then(BTreeMap::new);
-        let exported = self.entries.iter().filter(|(_, entry)| entry.export.is_some());
+        let exported = self
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.export.is_some());
         let services: Vec<ServiceId> = exported.map(|(id, _)| id.clone()).collect();
         if supports(wire::Feature::Offer) {
             let (offers, numbers) = Offers::new(services);
@@ -143,12 +165,19 @@ impl Tracker {
             }
         }
         let mut new_exports = SortedLookup::new(&new.exports);
-        for id in old.exports.keys().filter(|id| new_exports.take(*id).is_none()) {
+        for id in old
+            .exports
+            .keys()
+            .filter(|id| new_exports.take(*id).is_none())
+        {
             self.update_export(id.clone(), None);
         }
         let mut old_exports = SortedLookup::new(&old.exports);
         for (id, export) in &new.exports {
-            if old_exports.take(id).is_none_or(|old| !Arc::ptr_eq(old, export)) {
+            if old_exports
+                .take(id)
+                .is_none_or(|old| !Arc::ptr_eq(old, export))
+            {
                 self.update_export(id.clone(), Some(export));
             }
         }
@@ -163,7 +192,13 @@ impl Tracker {
         if unchanged {
             return;
         }
-        self.entries.insert(id.clone(), Entry { export: export.cloned(), generation: None });
+        self.entries.insert(
+            id.clone(),
+            Entry {
+                export: export.cloned(),
+                generation: None,
+            },
+        );
         self.status.send_modify(|status| {
             status.exports.insert(id.clone(), ItemState::Pending);
         });
@@ -211,27 +246,47 @@ impl Tracker {
                 }
                 QueuedItem::Bundle => {
                     // None if the bundle was removed after it was queued.
-                    let Some(bundle) = &self.publication.bundle else { continue };
+                    let Some(bundle) = &self.publication.bundle else {
+                        continue;
+                    };
                     self.unanswered_bundles += 1;
                     break Request::Bundle(bundle.into());
                 }
                 QueuedItem::Offer(number) => {
-                    let Some(offers) = &mut self.offers else { continue };
+                    let Some(offers) = &mut self.offers else {
+                        continue;
+                    };
                     let entries = &self.entries;
-                    let export = |id: &ServiceId| entries.get(id).and_then(|entry| entry.export.clone());
-                    break Request::Offer(offers.send(number, self.publication.bundle.as_ref(), export));
+                    let export =
+                        |id: &ServiceId| entries.get(id).and_then(|entry| entry.export.clone());
+                    break Request::Offer(offers.send(
+                        number,
+                        self.publication.bundle.as_ref(),
+                        export,
+                    ));
                 }
                 QueuedItem::SyncPoint => break Request::SyncPoint(wire::SyncPoint {}),
                 QueuedItem::Export(id) => {
-                    let Some(entry) = self.entries.get_mut(&id) else { continue };
+                    let Some(entry) = self.entries.get_mut(&id) else {
+                        continue;
+                    };
                     let generation = match entry.generation {
                         Some(generation) => generation,
-                        None => *entry.generation.insert(self.generations.next(now, on_servers(&id))),
+                        None => *entry
+                            .generation
+                            .insert(self.generations.next(now, on_servers(&id))),
                     };
                     let export = entry.export.clone();
-                    let base = self.replace_base(&id, export.clone().map(|export| (generation, export)));
+                    let base =
+                        self.replace_base(&id, export.clone().map(|export| (generation, export)));
                     break match export {
-                        Some(export) => put_or_patch(&Export { generation, ..Export::clone(&export) }, base),
+                        Some(export) => put_or_patch(
+                            &Export {
+                                generation,
+                                ..Export::clone(&export)
+                            },
+                            base,
+                        ),
                         None => Request::Remove(wire::RemoveExport {
                             service: Some((&id).into()),
                             generation: generation.0,
@@ -241,7 +296,9 @@ impl Tracker {
             }
         };
         self.unanswered += 1;
-        Some(wire::PublishRequest { message: Some(request) })
+        Some(wire::PublishRequest {
+            message: Some(request),
+        })
     }
 
     /// Sets or removes the base for the next patch of an export, and returns the last one.
@@ -255,11 +312,13 @@ impl Tracker {
 }
 
 fn put_or_patch(export: &Export, base: Option<Base>) -> Request {
-    let patch = base.and_then(|(generation, base)| Some((generation, ExportPatch::between(&base, export)?)));
+    let patch = base
+        .and_then(|(generation, base)| Some((generation, ExportPatch::between(&base, export)?)));
     match patch {
-        Some((base, patch)) => {
-            Request::Patch(wire::ExportPatch { base_generation: base.0, ..(&patch).into() })
-        }
+        Some((base, patch)) => Request::Patch(wire::ExportPatch {
+            base_generation: base.0,
+            ..(&patch).into()
+        }),
         None => Request::Put(export.into()),
     }
 }

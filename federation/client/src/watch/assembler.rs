@@ -27,7 +27,11 @@ pub(super) enum Step {
     /// The view is not complete yet.
     Incomplete,
     /// The view is complete up to `revision`. Contains the view if it has changed.
-    Complete { revision: Revision, leader_time: Option<UnixMillis>, view: Option<Arc<FederationView>> },
+    Complete {
+        revision: Revision,
+        leader_time: Option<UnixMillis>,
+        view: Option<Arc<FederationView>>,
+    },
 }
 
 #[derive(Debug)]
@@ -71,12 +75,21 @@ impl Assembler {
             self.changed = false;
             self.mode = Mode::Changes;
         }
-        (self.published.incarnation, if self.needs_snapshot { Revision(0) } else { self.revision })
+        (
+            self.published.incarnation,
+            if self.needs_snapshot {
+                Revision(0)
+            } else {
+                self.revision
+            },
+        )
     }
 
     pub(super) fn apply(&mut self, message: wire::WatchResponse) -> Result<Step, AssemblerError> {
         // Ignores message types of later versions.
-        let Some(message) = message.message else { return Ok(Step::Incomplete) };
+        let Some(message) = message.message else {
+            return Ok(Step::Incomplete);
+        };
         match message {
             Message::SnapshotBegin(_) => {
                 self.next = FederationView::default();
@@ -97,7 +110,10 @@ impl Assembler {
                 Ok(Step::Incomplete)
             }
             Message::Patch(patch) => {
-                if !self.next.patch(&patch.try_into().map_err(AssemblerError::InvalidItem)?) {
+                if !self
+                    .next
+                    .patch(&patch.try_into().map_err(AssemblerError::InvalidItem)?)
+                {
                     self.needs_snapshot = true;
                     return Err(AssemblerError::Protocol("patch of an unknown export"));
                 }
@@ -109,18 +125,24 @@ impl Assembler {
                     return Err(AssemblerError::Protocol("removal inside a snapshot"));
                 }
                 if key.key.is_some() {
-                    self.next.remove(&ItemKey::try_from(key).map_err(AssemblerError::InvalidItem)?);
+                    self.next
+                        .remove(&ItemKey::try_from(key).map_err(AssemblerError::InvalidItem)?);
                     self.changed = true;
                 }
                 Ok(Step::Incomplete)
             }
             Message::SnapshotEnd(end) => {
                 if !matches!(self.mode, Mode::Snapshot { .. }) {
-                    return Err(AssemblerError::Protocol("end of a snapshot without its start"));
+                    return Err(AssemblerError::Protocol(
+                        "end of a snapshot without its start",
+                    ));
                 }
-                let (incarnation, revision) = (Incarnation(end.incarnation), Revision(end.revision));
+                let (incarnation, revision) =
+                    (Incarnation(end.incarnation), Revision(end.revision));
                 if self.is_outdated(incarnation, revision) {
-                    return Err(AssemblerError::Protocol("the snapshot is older than the current view"));
+                    return Err(AssemblerError::Protocol(
+                        "the snapshot is older than the current view",
+                    ));
                 }
                 (self.mode, self.needs_snapshot) = (Mode::Changes, false);
                 self.next.incarnation = incarnation;
@@ -154,7 +176,11 @@ impl Assembler {
             self.published = Arc::new(self.next.clone());
             Arc::clone(&self.published)
         });
-        Step::Complete { revision: self.revision, leader_time, view }
+        Step::Complete {
+            revision: self.revision,
+            leader_time,
+            view,
+        }
     }
 }
 

@@ -28,7 +28,11 @@ pub(super) struct Coalesced<S> {
 
 impl<S: Stream<Item = Result<wire::WatchResponse, Status>> + Unpin> Coalesced<S> {
     pub(super) fn new(messages: S) -> Self {
-        Self { messages, peeked: None, skipping_since: None }
+        Self {
+            messages,
+            peeked: None,
+            skipping_since: None,
+        }
     }
 
     /// The next message; none at the end of the stream.
@@ -38,7 +42,9 @@ impl<S: Stream<Item = Result<wire::WatchResponse, Status>> + Unpin> Coalesced<S>
                 Some(message) => message,
                 None => self.messages.next().await,
             };
-            let Some(message) = message.transpose()? else { return Ok(None) };
+            let Some(message) = message.transpose()? else {
+                return Ok(None);
+            };
             if !matches!(message.message, Some(Message::Progress(_))) || !self.skip_progress() {
                 return Ok(Some(message));
             }
@@ -49,10 +55,16 @@ impl<S: Stream<Item = Result<wire::WatchResponse, Status>> + Unpin> Coalesced<S>
         let since = *self.skipping_since.get_or_insert_with(Instant::now);
         if since.elapsed() < MAX_DELAY {
             self.peeked = self.messages.next().now_or_never();
-            let next = self.peeked.as_ref().and_then(|peeked| peeked.as_ref()?.as_ref().ok());
+            let next = self
+                .peeked
+                .as_ref()
+                .and_then(|peeked| peeked.as_ref()?.as_ref().ok());
             let next = next.and_then(|next| next.message.as_ref());
             // These are soon followed by another `Progress`. A snapshot may take much longer.
-            if matches!(next, Some(Message::Upsert(_) | Message::Remove(_) | Message::Progress(_))) {
+            if matches!(
+                next,
+                Some(Message::Upsert(_) | Message::Remove(_) | Message::Progress(_))
+            ) {
                 return true;
             }
         }
@@ -68,11 +80,16 @@ mod tests {
     use super::*;
 
     fn response(message: Message) -> Result<wire::WatchResponse, Status> {
-        Ok(wire::WatchResponse { message: Some(message) })
+        Ok(wire::WatchResponse {
+            message: Some(message),
+        })
     }
 
     fn progress(revision: u64) -> Result<wire::WatchResponse, Status> {
-        response(Message::Progress(wire::Progress { revision, leader_unix_millis: 1 }))
+        response(Message::Progress(wire::Progress {
+            revision,
+            leader_unix_millis: 1,
+        }))
     }
 
     fn change() -> Result<wire::WatchResponse, Status> {
@@ -94,8 +111,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn watch_merges_available_updates() {
-        let messages =
-            vec![change(), progress(1), change(), change(), progress(2), progress(3), change(), progress(4)];
+        let messages = vec![
+            change(),
+            progress(1),
+            change(),
+            change(),
+            progress(2),
+            progress(3),
+            change(),
+            progress(4),
+        ];
         assert_eq!(coalesce(messages).await, [0, 0, 0, 0, 4]);
     }
 
@@ -103,7 +128,10 @@ mod tests {
     async fn watch_does_not_delay_the_last_update() {
         assert_eq!(coalesce(vec![change(), progress(1)]).await, [0, 1]);
         let begin = || response(Message::SnapshotBegin(wire::SnapshotBegin {}));
-        assert_eq!(coalesce(vec![change(), progress(1), begin(), change()]).await, [0, 1, 0, 0]);
+        assert_eq!(
+            coalesce(vec![change(), progress(1), begin(), change()]).await,
+            [0, 1, 0, 0]
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -112,11 +140,19 @@ mod tests {
         let mut coalesced = Coalesced::new(messages);
         coalesced.skipping_since = Some(Instant::now());
         tokio::time::advance(MAX_DELAY).await;
-        let mut next = async || match coalesced.next().await.unwrap().and_then(|message| message.message) {
+        let mut next = async || match coalesced
+            .next()
+            .await
+            .unwrap()
+            .and_then(|message| message.message)
+        {
             Some(Message::Progress(progress)) => Some(progress.revision),
             _ => None,
         };
-        assert_eq!((next().await, next().await, next().await), (Some(1), None, None));
+        assert_eq!(
+            (next().await, next().await, next().await),
+            (Some(1), None, None)
+        );
         assert_eq!(next().await, Some(3));
     }
 

@@ -33,16 +33,27 @@ impl Watcher {
         let (mut succeeded, mut logged) = (false, BTreeSet::new());
         loop {
             let connection = connections.next(std::mem::take(&mut succeeded)).await;
-            let Err(error) = self.stream(connection, &mut assembler, &mut succeeded).await;
+            let Err(error) = self
+                .stream(connection, &mut assembler, &mut succeeded)
+                .await;
             let problem = error.chain();
             // Warns when an established stream is lost, and once for each cause that prevents a new one.
             if succeeded {
-                tracing::warn!(error = problem, "watch stream interrupted, trying the next server");
+                tracing::warn!(
+                    error = problem,
+                    "watch stream interrupted, trying the next server"
+                );
                 logged.clear();
             } else if logged.len() < MAX_WARNINGS && logged.insert(problem.clone()) {
-                tracing::warn!(error = problem, "cannot open a watch stream, trying the next server");
+                tracing::warn!(
+                    error = problem,
+                    "cannot open a watch stream, trying the next server"
+                );
             } else {
-                tracing::debug!(error = problem, "cannot open a watch stream, trying the next server");
+                tracing::debug!(
+                    error = problem,
+                    "cannot open a watch stream, trying the next server"
+                );
             }
             self.status.send_modify(|status| {
                 status.server = None;
@@ -57,7 +68,11 @@ impl Watcher {
         assembler: &mut Assembler,
         succeeded: &mut bool,
     ) -> Result<Infallible, ClientError> {
-        let Connection { server, mut stub, activity } = connection;
+        let Connection {
+            server,
+            mut stub,
+            activity,
+        } = connection;
         let timing = &self.connector.timing;
         let (incarnation, revision) = assembler.start_stream();
         let request = wire::WatchRequest {
@@ -65,9 +80,18 @@ impl Watcher {
             resume_incarnation: incarnation.0,
             accepts_patches: true,
         };
-        let messages = call(&server, &activity, timing.response_timeout, stub.watch(request)).await?;
+        let messages = call(
+            &server,
+            &activity,
+            timing.response_timeout,
+            stub.watch(request),
+        )
+        .await?;
         let mut messages = Coalesced::new(messages);
-        let mut leader_clock = LeaderClock { time: UnixMillis(0), advanced_at: Instant::now() };
+        let mut leader_clock = LeaderClock {
+            time: UnixMillis(0),
+            advanced_at: Instant::now(),
+        };
         loop {
             let message = activity
                 .timeout(timing.watch_idle_timeout, messages.next())
@@ -77,16 +101,27 @@ impl Watcher {
                     limit: timing.watch_idle_timeout,
                 })?
                 .map_err(|status| ClientError::from_status(&server, status))?
-                .ok_or_else(|| ClientError::StreamEnded { server: server.clone() })?;
+                .ok_or_else(|| ClientError::StreamEnded {
+                    server: server.clone(),
+                })?;
             let step = assembler.apply(message).map_err(|error| match error {
-                AssemblerError::InvalidItem(error) => {
-                    ClientError::InvalidResponse { server: server.clone(), error }
-                }
-                AssemblerError::Protocol(problem) => {
-                    ClientError::Protocol { server: server.clone(), problem }
-                }
+                AssemblerError::InvalidItem(error) => ClientError::InvalidResponse {
+                    server: server.clone(),
+                    error,
+                },
+                AssemblerError::Protocol(problem) => ClientError::Protocol {
+                    server: server.clone(),
+                    problem,
+                },
             })?;
-            let Step::Complete { revision, leader_time, view } = step else { continue };
+            let Step::Complete {
+                revision,
+                leader_time,
+                view,
+            } = step
+            else {
+                continue;
+            };
             *succeeded = true;
             if let Some(view) = view {
                 self.view.send_replace(view);
@@ -115,7 +150,10 @@ struct LeaderClock {
 impl LeaderClock {
     fn is_stalled(&mut self, time: UnixMillis, limit: Duration) -> bool {
         if time > self.time {
-            *self = Self { time, advanced_at: Instant::now() };
+            *self = Self {
+                time,
+                advanced_at: Instant::now(),
+            };
         }
         self.advanced_at.elapsed() > limit
     }

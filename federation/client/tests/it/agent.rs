@@ -22,7 +22,12 @@ fn service(name: &str) -> ServiceId {
 }
 
 fn publication(exports: &[&str]) -> Arc<Publication> {
-    let export = |name: &&str| (service(name), Arc::new(testing::export("east", &format!("demo/{name}"))));
+    let export = |name: &&str| {
+        (
+            service(name),
+            Arc::new(testing::export("east", &format!("demo/{name}"))),
+        )
+    };
     Arc::new(Publication {
         registration: testing::registration("east", 1),
         bundle: None,
@@ -41,7 +46,13 @@ struct Agent {
 
 impl Agent {
     fn start(federation: &Federation, servers: Servers, exports: &[&str]) -> Self {
-        Self::start_with(federation, servers, exports, federation.agent("east", 600), None)
+        Self::start_with(
+            federation,
+            servers,
+            exports,
+            federation.agent("east", 600),
+            None,
+        )
     }
 
     fn start_with(
@@ -53,7 +64,10 @@ impl Agent {
     ) -> Self {
         let (publication, publication_receiver) = watch::channel(publication(exports));
         let (applied, applied_receiver) = watch::channel(Revision(0));
-        let view = store.as_ref().and_then(|store| store.load().unwrap()).unwrap_or_default();
+        let view = store
+            .as_ref()
+            .and_then(|store| store.load().unwrap())
+            .unwrap_or_default();
         let config = AgentConfig {
             servers,
             identity,
@@ -66,16 +80,26 @@ impl Agent {
             timing: timing(),
         };
         let applied_revisions = AppliedRevisions::without_proxies(applied_receiver);
-        let (client, handle) = AgentClient::new(config, publication_receiver, applied_revisions).unwrap();
+        let (client, handle) =
+            AgentClient::new(config, publication_receiver, applied_revisions).unwrap();
         let (drain, watcher) = drain::channel();
         let task = tokio::spawn(async move { client.run(watcher).await.unwrap() });
-        Self { handle, publication, applied, drain, task }
+        Self {
+            handle,
+            publication,
+            applied,
+            drain,
+            task,
+        }
     }
 
     /// Waits until an export is committed.
     async fn wait_committed(&self, name: &str) {
         wait_for(&self.handle.publish, |status| {
-            matches!(status.exports.get(&service(name)), Some(ItemState::Committed { .. }))
+            matches!(
+                status.exports.get(&service(name)),
+                Some(ItemState::Committed { .. })
+            )
         })
         .await;
     }
@@ -89,7 +113,10 @@ impl Agent {
 /// Waits until the value of a channel meets a condition, and returns the value.
 async fn wait_for<T: Clone>(receiver: &watch::Receiver<T>, condition: impl FnMut(&T) -> bool) -> T {
     let mut receiver = receiver.clone();
-    let value = tokio::time::timeout(LONG, receiver.wait_for(condition)).await.unwrap().unwrap();
+    let value = tokio::time::timeout(LONG, receiver.wait_for(condition))
+        .await
+        .unwrap()
+        .unwrap();
     value.clone()
 }
 
@@ -100,7 +127,10 @@ fn has_export(name: &str) -> impl Fn(&Arc<FederationView>) -> bool + use<> {
 
 /// The messages of publish streams, without the server ids.
 fn without_servers(published: &[String]) -> Vec<String> {
-    published.iter().map(|message| message[2..].to_owned()).collect()
+    published
+        .iter()
+        .map(|message| message[2..].to_owned())
+        .collect()
 }
 
 #[tokio::test]
@@ -110,13 +140,26 @@ async fn agent_publishes_exports_and_watches_the_catalog() {
     let agent = Agent::start(&federation, servers(&[&server]), &["a", "b"]);
     agent.wait_committed("a").await;
     agent.wait_committed("b").await;
-    wait_for(&agent.handle.view, |view| has_export("a")(view) && has_export("b")(view)).await;
+    wait_for(&agent.handle.view, |view| {
+        has_export("a")(view) && has_export("b")(view)
+    })
+    .await;
 
     agent.publication.send_replace(publication(&["b", "c"]));
     agent.wait_committed("c").await;
-    wait_for(&agent.handle.view, |view| has_export("c")(view) && !has_export("a")(view)).await;
+    wait_for(&agent.handle.view, |view| {
+        has_export("c")(view) && !has_export("a")(view)
+    })
+    .await;
     let published = federation.requests(|requests| requests.published.clone());
-    let expected = ["hello", "put demo/a", "put demo/b", "sync", "remove demo/a", "put demo/c"];
+    let expected = [
+        "hello",
+        "put demo/a",
+        "put demo/b",
+        "sync",
+        "remove demo/a",
+        "put demo/c",
+    ];
     assert_eq!(without_servers(&published), expected);
     agent.stop().await;
 }
@@ -135,7 +178,10 @@ async fn agent_resumes_its_streams_on_another_server() {
     federation.catalog.send_modify(|catalog| {
         catalog.put(Item::Bundle(testing::bundle("west.lab", 1, &[])));
     });
-    wait_for(&agent.handle.view, |view| !view.bundles.is_empty() && has_export("a")(view)).await;
+    wait_for(&agent.handle.view, |view| {
+        !view.bundles.is_empty() && has_export("a")(view)
+    })
+    .await;
     let resumed = federation.requests(|requests| *requests.watched.last().unwrap());
     assert_eq!(resumed.0, other);
     assert!(resumed.1 > 0, "the watch resumes without a new snapshot");
@@ -154,12 +200,21 @@ async fn reconnected_agent_sends_only_changed_exports() {
     agent.wait_committed("a").await;
     agent.wait_committed("b").await;
     let is_synced = |from: usize| {
-        move |requests: &Requests| requests.published[from..].iter().any(|message| message.ends_with(" sync"))
+        move |requests: &Requests| {
+            requests.published[from..]
+                .iter()
+                .any(|message| message.ends_with(" sync"))
+        }
     };
-    eventually(LONG, async || federation.requests(is_synced(0))).await.unwrap();
+    eventually(LONG, async || federation.requests(is_synced(0)))
+        .await
+        .unwrap();
     let connected = agent.handle.publish.borrow().server.clone().unwrap();
     let published = federation.requests(|requests| requests.published.clone());
-    assert_eq!(without_servers(&published), ["hello", "offer", "put demo/a", "put demo/b", "sync"]);
+    assert_eq!(
+        without_servers(&published),
+        ["hello", "offer", "put demo/a", "put demo/b", "sync"]
+    );
 
     agent.publication.send_modify(|current| {
         let mut next = (**current).clone();
@@ -169,7 +224,9 @@ async fn reconnected_agent_sends_only_changed_exports() {
     agent.wait_committed("c").await;
     let before = federation.requests(|requests| requests.published.len());
     drop(if connected == one.address { one } else { two });
-    eventually(LONG, async || federation.requests(is_synced(before))).await.unwrap();
+    eventually(LONG, async || federation.requests(is_synced(before)))
+        .await
+        .unwrap();
     let published = federation.requests(|requests| requests.published[before..].to_vec());
     assert_eq!(without_servers(&published), ["hello", "offer", "sync"]);
     agent.stop().await;
@@ -182,7 +239,11 @@ async fn agent_leaves_unresponsive_servers_and_servers_without_a_leader() {
         let (one, two) = (federation.start(1).await, federation.start(2).await);
         let break_servers = |ids: Vec<u64>| {
             federation.configure(|behavior| {
-                *(if stalled { &mut behavior.stalled } else { &mut behavior.unresponsive }) = ids;
+                *(if stalled {
+                    &mut behavior.stalled
+                } else {
+                    &mut behavior.unresponsive
+                }) = ids;
             });
         };
         break_servers(vec![1, 2]);
@@ -192,8 +253,15 @@ async fn agent_leaves_unresponsive_servers_and_servers_without_a_leader() {
         });
         let first = first.await.unwrap();
         break_servers(vec![first]);
-        let healthy = if first == 1 { two.address.clone() } else { one.address.clone() };
-        wait_for(&agent.handle.watch, |status| status.server.as_ref() == Some(&healthy)).await;
+        let healthy = if first == 1 {
+            two.address.clone()
+        } else {
+            one.address.clone()
+        };
+        wait_for(&agent.handle.watch, |status| {
+            status.server.as_ref() == Some(&healthy)
+        })
+        .await;
         agent.wait_committed("a").await;
         wait_for(&agent.handle.view, has_export("a")).await;
         agent.stop().await;
@@ -204,13 +272,18 @@ async fn agent_leaves_unresponsive_servers_and_servers_without_a_leader() {
 async fn agent_retries_a_rejected_export() {
     let federation = Federation::new();
     federation.configure(|behavior| {
-        behavior.rejections.insert("demo/a".to_owned(), "too_many".to_owned());
+        behavior
+            .rejections
+            .insert("demo/a".to_owned(), "too_many".to_owned());
     });
     let server = federation.start(1).await;
     let agent = Agent::start(&federation, servers(&[&server]), &["a", "b"]);
     agent.wait_committed("b").await;
     wait_for(&agent.handle.publish, |status| {
-        matches!(status.exports.get(&service("a")), Some(ItemState::Refused { .. }))
+        matches!(
+            status.exports.get(&service("a")),
+            Some(ItemState::Refused { .. })
+        )
     })
     .await;
     federation.configure(|behavior| behavior.rejections.clear());
@@ -222,13 +295,17 @@ async fn agent_retries_a_rejected_export() {
 async fn second_agent_waits_until_the_lease_is_free() {
     let federation = Federation::new();
     federation.configure(|behavior| {
-        behavior.rejections.insert("hello".to_owned(), "held_by_another".to_owned());
+        behavior
+            .rejections
+            .insert("hello".to_owned(), "held_by_another".to_owned());
     });
     let server = federation.start(1).await;
     let agent = Agent::start(&federation, servers(&[&server]), &["a"]);
-    let is_held =
-        |state: &ItemState| matches!(state, ItemState::Refused { reason, .. } if reason == "held_by_another");
-    wait_for(&agent.handle.publish, |status| is_held(&status.registration) && status.problem.is_some()).await;
+    let is_held = |state: &ItemState| matches!(state, ItemState::Refused { reason, .. } if reason == "held_by_another");
+    wait_for(&agent.handle.publish, |status| {
+        is_held(&status.registration) && status.problem.is_some()
+    })
+    .await;
     federation.configure(|behavior| behavior.rejections.clear());
     agent.wait_committed("a").await;
     agent.stop().await;
@@ -243,7 +320,13 @@ async fn agent_restarts_with_the_last_known_good_view() {
     let server = federation.start(1).await;
     let list = servers(&[&server]);
     let identity = federation.agent("east", 600);
-    let agent = Agent::start_with(&federation, list.clone(), &["a"], identity.clone(), Some(store()));
+    let agent = Agent::start_with(
+        &federation,
+        list.clone(),
+        &["a"],
+        identity.clone(),
+        Some(store()),
+    );
     agent.wait_committed("a").await;
     let view = wait_for(&agent.handle.view, has_export("a")).await;
     agent.stop().await;
@@ -252,7 +335,10 @@ async fn agent_restarts_with_the_last_known_good_view() {
     let saved = store().load().unwrap().unwrap();
     assert_eq!(saved.exports, view.exports);
     let agent = Agent::start_with(&federation, list, &["a"], identity, Some(store()));
-    assert!(has_export("a")(&agent.handle.view.borrow()), "available before any server responds");
+    assert!(
+        has_export("a")(&agent.handle.view.borrow()),
+        "available before any server responds"
+    );
     let status = wait_for(&agent.handle.watch, |status| status.problem.is_some()).await;
     assert!(!status.is_connected());
     assert!(has_export("a")(&agent.handle.view.borrow()));
@@ -267,12 +353,19 @@ async fn agent_reports_the_applied_revision_and_renews_its_lease() {
     let view = wait_for(&agent.handle.view, has_export("a")).await;
     agent.applied.send_replace(view.revision);
     eventually(LONG, async || {
-        federation
-            .requests(|requests| requests.reported.iter().any(|(_, applied)| *applied >= view.revision.0))
+        federation.requests(|requests| {
+            requests
+                .reported
+                .iter()
+                .any(|(_, applied)| *applied >= view.revision.0)
+        })
     })
     .await
     .unwrap();
-    wait_for(&agent.handle.lease, |lease| lease.until == Some(UnixMillis(12_345))).await;
+    wait_for(&agent.handle.lease, |lease| {
+        lease.until == Some(UnixMillis(12_345))
+    })
+    .await;
     agent.stop().await;
 }
 
@@ -282,13 +375,22 @@ async fn agent_renews_its_certificate_with_a_new_key() {
     let server = federation.start(1).await;
     let identity = federation.agent("east", 10);
     let before = identity.get().unwrap();
-    let agent = Agent::start_with(&federation, servers(&[&server]), &[], identity.clone(), None);
+    let agent = Agent::start_with(
+        &federation,
+        servers(&[&server]),
+        &[],
+        identity.clone(),
+        None,
+    );
     wait_for(&agent.handle.renewed, Option::is_some).await;
     let after = identity.get().unwrap();
     assert_eq!(after.id(), before.id());
     assert_ne!(after.key().public_hash(), before.key().public_hash());
     assert!(after.not_after() > before.not_after());
-    assert_eq!(federation.requests(|requests| requests.renewed[0].1.clone()), *before.id());
+    assert_eq!(
+        federation.requests(|requests| requests.renewed[0].1.clone()),
+        *before.id()
+    );
     agent.stop().await;
 }
 
@@ -297,7 +399,13 @@ async fn agent_publishes_watches_reports_and_renews_through_a_proxy() {
     let federation = Federation::new();
     let server = federation.start(1).await;
     let (servers, _proxy) = behind_proxy(&server.address).await;
-    let agent = Agent::start_with(&federation, servers, &["a"], federation.agent("east", 10), None);
+    let agent = Agent::start_with(
+        &federation,
+        servers,
+        &["a"],
+        federation.agent("east", 10),
+        None,
+    );
     agent.wait_committed("a").await;
     wait_for(&agent.handle.view, has_export("a")).await;
     wait_for(&agent.handle.lease, |lease| lease.until.is_some()).await;

@@ -13,7 +13,9 @@ pub(crate) async fn behind_proxy(address: &str) -> (Servers, JoinSet<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let proxy = HttpProxy::new(&listener.local_addr().unwrap().to_string(), "").unwrap();
     let servers = Servers::new(vec![address.to_owned()]).unwrap();
-    let servers = servers.with_overrides([(address.to_owned(), SERVER.to_owned())].into()).unwrap();
+    let servers = servers
+        .with_overrides([(address.to_owned(), SERVER.to_owned())].into())
+        .unwrap();
     let (address, mut task) = (address.to_owned(), JoinSet::new());
     task.spawn(async move {
         let mut tunnels = JoinSet::new();

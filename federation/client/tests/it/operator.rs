@@ -32,26 +32,51 @@ async fn operator_calls_are_answered_by_any_running_server() {
     assert_eq!(client.status().await.unwrap().server_id, 1);
     drop(one);
     assert_eq!(client.status().await.unwrap().server_id, 2);
-    assert_eq!(client.status_of(&two.address).await.unwrap().clusterset, "lab");
+    assert_eq!(
+        client.status_of(&two.address).await.unwrap().clusterset,
+        "lab"
+    );
     assert_eq!(client.members().await.unwrap().len(), 1);
 
-    let add = wire::AddMemberRequest { id: 4, ..wire::AddMemberRequest::default() };
+    let add = wire::AddMemberRequest {
+        id: 4,
+        ..wire::AddMemberRequest::default()
+    };
     assert_eq!(client.add_member(&add).await.unwrap().leader_id, 2);
-    let check = wire::PromoteMemberRequest { id: 4, only_check: true };
+    let check = wire::PromoteMemberRequest {
+        id: 4,
+        only_check: true,
+    };
     assert!(!client.promote_member(&check).await.unwrap().changed);
     let transfer = wire::TransferLeadershipRequest { to: Some(4) };
-    assert_eq!(client.transfer_leadership(&transfer).await.unwrap().leader_id, 4);
-    let unknown = client.remove_member(&wire::RemoveMemberRequest { id: 5 }).await.unwrap_err();
+    assert_eq!(
+        client
+            .transfer_leadership(&transfer)
+            .await
+            .unwrap()
+            .leader_id,
+        4
+    );
+    let unknown = client
+        .remove_member(&wire::RemoveMemberRequest { id: 5 })
+        .await
+        .unwrap_err();
     assert_eq!(unknown.refusal(), Some(Code::NotFound));
 
-    let created = client.create_token(&"east".parse().unwrap(), 0).await.unwrap();
+    let created = client
+        .create_token(&"east".parse().unwrap(), 0)
+        .await
+        .unwrap();
     let token: JoinTokenText = created.token.parse().unwrap();
     assert_eq!(token.ca_sha256(), &federation.ca.fingerprint());
     assert_eq!(created.expires, UnixMillis(99));
 
     let catalog = client.catalog(None).await.unwrap();
     assert_eq!(catalog.view.bundles.values().collect::<Vec<_>>(), [&west]);
-    assert_eq!((catalog.view.revision, catalog.leader_time), (Revision(1), UnixMillis(5)));
+    assert_eq!(
+        (catalog.view.revision, catalog.leader_time),
+        (Revision(1), UnixMillis(5))
+    );
 }
 
 #[tokio::test]
@@ -62,7 +87,13 @@ async fn earlier_server_is_recognized_while_another_one_is_down() {
     let stopped = two.address.clone();
     drop(two);
     assert!(client.drains().await.unwrap_err().is_unimplemented());
-    assert!(!client.status_of(&stopped).await.unwrap_err().is_unimplemented());
+    assert!(
+        !client
+            .status_of(&stopped)
+            .await
+            .unwrap_err()
+            .is_unimplemented()
+    );
 }
 
 #[tokio::test]
@@ -70,11 +101,17 @@ async fn servers_reject_agents_and_unknown_clients() {
     let federation = Federation::new();
     let server = federation.start(1).await;
     let agent = federation.agent("east", 600).get().unwrap();
-    let error = client(&federation, servers(&[&server]), (*agent).clone()).status().await.unwrap_err();
+    let error = client(&federation, servers(&[&server]), (*agent).clone())
+        .status()
+        .await
+        .unwrap_err();
     assert_eq!(error.refusal(), Some(Code::PermissionDenied));
 
     let unknown = operator(&Federation::new());
-    let error = client(&federation, servers(&[&server]), unknown).status().await.unwrap_err();
+    let error = client(&federation, servers(&[&server]), unknown)
+        .status()
+        .await
+        .unwrap_err();
     assert!(matches!(error, ClientError::Unreachable { .. }), "{error}");
 }
 
@@ -82,8 +119,15 @@ async fn servers_reject_agents_and_unknown_clients() {
 async fn operator_rejects_a_server_of_another_ca() {
     let (federation, impostor) = (Federation::new(), Federation::new());
     let server = impostor.start(1).await;
-    let error = client(&federation, servers(&[&server]), operator(&federation)).status().await.unwrap_err();
-    assert!(error.chain().contains("is of another clusterset"), "{}", error.chain());
+    let error = client(&federation, servers(&[&server]), operator(&federation))
+        .status()
+        .await
+        .unwrap_err();
+    assert!(
+        error.chain().contains("is of another clusterset"),
+        "{}",
+        error.chain()
+    );
 }
 
 #[tokio::test]
@@ -99,7 +143,10 @@ async fn streams_are_complete_and_followed_audit_logs_resume() {
     });
     done.await.unwrap();
     assert_eq!(backup, b"one two");
-    let full = client.backup(|_| Err("the disk is full")).await.unwrap_err();
+    let full = client
+        .backup(|_| Err("the disk is full"))
+        .await
+        .unwrap_err();
     assert!(matches!(full, StreamError::Callback("the disk is full")));
 
     let mut numbers = Vec::new();
@@ -113,8 +160,15 @@ async fn streams_are_complete_and_followed_audit_logs_resume() {
     let mut numbers = Vec::new();
     let followed = client.follow_audit(0, |record| {
         numbers.push(record.number);
-        if numbers.len() < 7 { Ok(()) } else { Err("enough") }
+        if numbers.len() < 7 {
+            Ok(())
+        } else {
+            Err("enough")
+        }
     });
-    assert!(matches!(followed.await, Err(StreamError::Callback("enough"))));
+    assert!(matches!(
+        followed.await,
+        Err(StreamError::Callback("enough"))
+    ));
     assert_eq!(numbers, [1, 2, 3, 4, 5, 6, 7]);
 }

@@ -30,7 +30,11 @@ impl Admin for Service {
     ) -> Result<Response<wire::StatusResponse>, Status> {
         authorize(request)?;
         let clusterset = clusterset().to_string();
-        Ok(Response::new(wire::StatusResponse { clusterset, server_id: self.id, ..Default::default() }))
+        Ok(Response::new(wire::StatusResponse {
+            clusterset,
+            server_id: self.id,
+            ..Default::default()
+        }))
     }
 
     async fn members(
@@ -38,8 +42,13 @@ impl Admin for Service {
         request: Request<wire::MembersRequest>,
     ) -> Result<Response<wire::MembersResponse>, Status> {
         authorize(request)?;
-        let member = wire::Member { id: self.id, ..Default::default() };
-        Ok(Response::new(wire::MembersResponse { members: vec![member] }))
+        let member = wire::Member {
+            id: self.id,
+            ..Default::default()
+        };
+        Ok(Response::new(wire::MembersResponse {
+            members: vec![member],
+        }))
     }
 
     async fn add_member(
@@ -47,7 +56,10 @@ impl Admin for Service {
         request: Request<wire::AddMemberRequest>,
     ) -> Result<Response<wire::MembersChanged>, Status> {
         authorize(request)?;
-        Ok(Response::new(wire::MembersChanged { changed: true, leader_id: self.id }))
+        Ok(Response::new(wire::MembersChanged {
+            changed: true,
+            leader_id: self.id,
+        }))
     }
 
     async fn promote_member(
@@ -55,7 +67,10 @@ impl Admin for Service {
         request: Request<wire::PromoteMemberRequest>,
     ) -> Result<Response<wire::MembersChanged>, Status> {
         let changed = !authorize(request)?.only_check;
-        Ok(Response::new(wire::MembersChanged { changed, leader_id: self.id }))
+        Ok(Response::new(wire::MembersChanged {
+            changed,
+            leader_id: self.id,
+        }))
     }
 
     async fn remove_member(
@@ -71,7 +86,10 @@ impl Admin for Service {
         request: Request<wire::TransferLeadershipRequest>,
     ) -> Result<Response<wire::MembersChanged>, Status> {
         let leader_id = authorize(request)?.to.unwrap_or(self.id);
-        Ok(Response::new(wire::MembersChanged { changed: true, leader_id }))
+        Ok(Response::new(wire::MembersChanged {
+            changed: true,
+            leader_id,
+        }))
     }
 
     async fn create_token(
@@ -80,7 +98,10 @@ impl Admin for Service {
     ) -> Result<Response<wire::CreateTokenResponse>, Status> {
         let cluster = authorize(request)?.cluster.parse().unwrap();
         let token = JoinTokenText::generate(cluster, self.federation.ca.fingerprint()).to_string();
-        Ok(Response::new(wire::CreateTokenResponse { token, expires_unix_millis: 99 }))
+        Ok(Response::new(wire::CreateTokenResponse {
+            token,
+            expires_unix_millis: 99,
+        }))
     }
 
     async fn list_tokens(
@@ -128,7 +149,9 @@ impl Admin for Service {
         request: Request<wire::AbortRotationRequest>,
     ) -> Result<Response<wire::TrustChanged>, Status> {
         let cluster = authorize(request)?.cluster;
-        Err(Status::failed_precondition(format!("no CA rotation of {cluster} is in progress")))
+        Err(Status::failed_precondition(format!(
+            "no CA rotation of {cluster} is in progress"
+        )))
     }
 
     async fn revoke(
@@ -213,9 +236,18 @@ impl Admin for Service {
     ) -> Result<Response<wire::CatalogResponse>, Status> {
         authorize(request)?;
         let catalog = self.federation.catalog.borrow();
-        let items = catalog.items.values().map(|(_, item)| item.into()).collect();
+        let items = catalog
+            .items
+            .values()
+            .map(|(_, item)| item.into())
+            .collect();
         let (revision, leader_unix_millis) = (catalog.revision, 5);
-        Ok(Response::new(wire::CatalogResponse { revision, items, leader_unix_millis, ..Default::default() }))
+        Ok(Response::new(wire::CatalogResponse {
+            revision,
+            items,
+            leader_unix_millis,
+            ..Default::default()
+        }))
     }
 
     async fn traffic(
@@ -257,9 +289,16 @@ impl Admin for Service {
         request: Request<wire::AuditRequest>,
     ) -> Result<Response<Self::AuditStream>, Status> {
         let wire::AuditRequest { after, follow } = authorize(request)?;
-        let record = |number| Ok(wire::AuditRecord { number, ..Default::default() });
+        let record = |number| {
+            Ok(wire::AuditRecord {
+                number,
+                ..Default::default()
+            })
+        };
         let end = follow.then(|| Err(Status::unavailable("stopping")));
-        let records = [record(after + 1), record(after + 2)].into_iter().chain(end);
+        let records = [record(after + 1), record(after + 2)]
+            .into_iter()
+            .chain(end);
         Ok(Response::new(Box::pin(stream::iter(records))))
     }
 
@@ -270,7 +309,11 @@ impl Admin for Service {
         request: Request<wire::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         authorize(request)?;
-        let piece = |bytes: &[u8]| Ok(wire::BackupPiece { bytes: bytes.to_vec() });
+        let piece = |bytes: &[u8]| {
+            Ok(wire::BackupPiece {
+                bytes: bytes.to_vec(),
+            })
+        };
         let pieces = [piece(b"one "), piece(b"two")];
         Ok(Response::new(Box::pin(stream::iter(pieces))))
     }

@@ -23,7 +23,9 @@ use federation_trust::authorize::AllowAll;
 use federation_trust::csr::verify_csr;
 use federation_trust::infra::{agent_id, server_id};
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
-use federation_trust::{BundleSet, DomainCa, Identity, Lifetime, PrivateKey, SharedBundles, SharedIdentity};
+use federation_trust::{
+    BundleSet, DomainCa, Identity, Lifetime, PrivateKey, SharedBundles, SharedIdentity,
+};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tonic::transport::Server;
@@ -133,32 +135,49 @@ impl Federation {
 
     /// Issues an agent's certificate that is valid for so many seconds.
     pub(crate) fn agent(&self, cluster: &str, seconds: u64) -> SharedIdentity {
-        SharedIdentity::new(self.identity(&agent_id(&clusterset(), &cluster.parse().unwrap()), seconds))
+        SharedIdentity::new(
+            self.identity(&agent_id(&clusterset(), &cluster.parse().unwrap()), seconds),
+        )
     }
 
     /// Starts the server with this id.
     pub(crate) async fn start(self: &Arc<Self>, id: u64) -> FakeServer {
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .unwrap();
         let config = server_config(ServerTls {
-            identity: SharedIdentity::new(self.identity(&server_id(&clusterset(), ServerId(id)), 600)),
+            identity: SharedIdentity::new(
+                self.identity(&server_id(&clusterset(), ServerId(id)), 600),
+            ),
             bundles: self.bundles(),
             client_auth: ClientAuth::Optional,
             authorize: Arc::new(AllowAll),
             alpn: vec![b"h2".to_vec()],
         })
         .unwrap();
-        let bind = TlsIncoming::bind("127.0.0.1:0".parse().unwrap(), config, HandshakeMetrics::default());
+        let bind = TlsIncoming::bind(
+            "127.0.0.1:0".parse().unwrap(),
+            config,
+            HandshakeMetrics::default(),
+        );
         let incoming = runtime.spawn(bind).await.unwrap().unwrap();
         let address = incoming.local_addr().to_string();
-        let service =
-            Arc::new(Service { id, federation: Arc::clone(self), addresses: vec![address.clone()] });
+        let service = Arc::new(Service {
+            id,
+            federation: Arc::clone(self),
+            addresses: vec![address.clone()],
+        });
         let serve = Server::builder()
             .add_service(FederationServer::from_arc(Arc::clone(&service)))
             .add_service(AdminServer::from_arc(service))
             .serve_with_incoming(incoming);
         runtime.spawn(serve);
-        FakeServer { address, runtime: Some(runtime) }
+        FakeServer {
+            address,
+            runtime: Some(runtime),
+        }
     }
 
     /// Reads the received requests.

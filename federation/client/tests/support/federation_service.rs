@@ -66,8 +66,11 @@ impl FederationApi for Service {
         request: Request<wire::JoinRequest>,
     ) -> Result<Response<wire::JoinResponse>, Status> {
         let request = request.into_inner();
-        secret_hash_of(&request.token_secret).map_err(|e| Status::invalid_argument(e.to_string()))?;
-        let key = verify_csr(&request.csr).map_err(|e| Status::invalid_argument(e.to_string()))?.key_hash();
+        secret_hash_of(&request.token_secret)
+            .map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let key = verify_csr(&request.csr)
+            .map_err(|e| Status::invalid_argument(e.to_string()))?
+            .key_hash();
         let cluster = self.federation.configure(|behavior| {
             if behavior.token_used_by.is_some_and(|used_by| used_by != key) {
                 return Err(Status::permission_denied("the join token was already used"));
@@ -89,7 +92,8 @@ impl FederationApi for Service {
         request: Request<wire::RenewRequest>,
     ) -> Result<Response<wire::RenewResponse>, Status> {
         let id = agent_id(&clusterset(), &authorize(&request)?);
-        self.federation.record(|requests| requests.renewed.push((self.id, id.clone())));
+        self.federation
+            .record(|requests| requests.renewed.push((self.id, id.clone())));
         Ok(Response::new(wire::RenewResponse {
             chain: self.issue(&request.into_inner().csr, &id)?,
             bundle: Some((&self.federation.bundle()).into()),
@@ -124,7 +128,8 @@ impl FederationApi for Service {
             let mut mentioned = Vec::new();
             while let Ok(Some(request)) = requests.message().await {
                 let response = handle_publish(id, &federation, &cluster, request, &mut mentioned);
-                let unresponsive = federation.configure(|behavior| behavior.unresponsive.contains(&id));
+                let unresponsive =
+                    federation.configure(|behavior| behavior.unresponsive.contains(&id));
                 if !unresponsive && sender.send(Ok(response)).await.is_err() {
                     break;
                 }
@@ -139,7 +144,8 @@ impl FederationApi for Service {
     ) -> Result<Response<Self::WatchStream>, Status> {
         authorize(&request)?;
         let resume = request.into_inner().resume_revision;
-        self.federation.record(|requests| requests.watched.push((self.id, resume)));
+        self.federation
+            .record(|requests| requests.watched.push((self.id, resume)));
         let (sender, responses) = mpsc::channel(8);
         let (id, federation) = (self.id, Arc::clone(&self.federation));
         tokio::spawn(async move {
@@ -148,7 +154,10 @@ impl FederationApi for Service {
             let mut first = true;
             loop {
                 let (unresponsive, stalled) = federation.configure(|behavior| {
-                    (behavior.unresponsive.contains(&id), behavior.stalled.contains(&id))
+                    (
+                        behavior.unresponsive.contains(&id),
+                        behavior.stalled.contains(&id),
+                    )
                 });
                 let messages = if unresponsive {
                     vec![]
@@ -157,7 +166,13 @@ impl FederationApi for Service {
                 };
                 first = false;
                 for message in messages {
-                    if sender.send(Ok(wire::WatchResponse { message: Some(message) })).await.is_err() {
+                    if sender
+                        .send(Ok(wire::WatchResponse {
+                            message: Some(message),
+                        }))
+                        .await
+                        .is_err()
+                    {
                         return;
                     }
                 }
@@ -186,7 +201,10 @@ impl FederationApi for Service {
                 if federation.requests(|requests| requests.report_streams) <= stalled {
                     continue;
                 }
-                let lease = wire::ReportResponse { lease_until_unix_millis: 12_345, ..Default::default() };
+                let lease = wire::ReportResponse {
+                    lease_until_unix_millis: 12_345,
+                    ..Default::default()
+                };
                 if sender.send(Ok(lease)).await.is_err() {
                     break;
                 }
@@ -205,29 +223,48 @@ fn handle_publish(
     request: wire::PublishRequest,
     mentioned: &mut Vec<ItemKey>,
 ) -> wire::PublishResponse {
-    let service_id =
-        |service: &Option<wire::ServiceId>| -> ServiceId { service.clone().unwrap().try_into().unwrap() };
+    let service_id = |service: &Option<wire::ServiceId>| -> ServiceId {
+        service.clone().unwrap().try_into().unwrap()
+    };
     let message = request.message.unwrap();
     let (name, subject, generation) = match &message {
         PublishMessage::Hello(hello) => ("hello".to_owned(), Subject::Hello(hello.clone()), 0),
-        PublishMessage::Bundle(bundle) => {
-            ("bundle".to_owned(), Subject::Bundle(bundle.trust_domain.clone()), 0)
-        }
+        PublishMessage::Bundle(bundle) => (
+            "bundle".to_owned(),
+            Subject::Bundle(bundle.trust_domain.clone()),
+            0,
+        ),
         PublishMessage::Patch(_) => panic!("this server does not accept patches"),
-        PublishMessage::Offer(_) => ("offer".to_owned(), Subject::SyncPoint(wire::SyncPoint {}), 0),
+        PublishMessage::Offer(_) => (
+            "offer".to_owned(),
+            Subject::SyncPoint(wire::SyncPoint {}),
+            0,
+        ),
         PublishMessage::SyncPoint(point) => ("sync".to_owned(), Subject::SyncPoint(*point), 0),
         PublishMessage::Put(put) => {
             let subject = Subject::Export(put.service.clone().unwrap());
-            (format!("put {}", service_id(&put.service)), subject, put.generation)
+            (
+                format!("put {}", service_id(&put.service)),
+                subject,
+                put.generation,
+            )
         }
         PublishMessage::Remove(remove) => {
             let subject = Subject::Export(remove.service.clone().unwrap());
-            (format!("remove {}", service_id(&remove.service)), subject, remove.generation)
+            (
+                format!("remove {}", service_id(&remove.service)),
+                subject,
+                remove.generation,
+            )
         }
     };
     federation.record(|requests| requests.published.push(format!("{id} {name}")));
-    let subject = Some(wire::Subject { subject: Some(subject) });
-    let respond = |result| wire::PublishResponse { message: Some(result) };
+    let subject = Some(wire::Subject {
+        subject: Some(subject),
+    });
+    let respond = |result| wire::PublishResponse {
+        message: Some(result),
+    };
     let item = name.strip_prefix("put ").unwrap_or(&name);
     if let Some(reason) = federation.configure(|behavior| behavior.rejections.get(item).cloned()) {
         let message = "rejected by the test".to_owned();
@@ -246,10 +283,21 @@ fn handle_publish(
     }
     let supports_offers = federation.configure(|behavior| behavior.supports_offers);
     let is_hello = matches!(message, PublishMessage::Hello(_));
-    let features = if is_hello && supports_offers { vec![wire::Feature::Offer.into()] } else { vec![] };
+    let features = if is_hello && supports_offers {
+        vec![wire::Feature::Offer.into()]
+    } else {
+        vec![]
+    };
     let mut revision = 0;
-    federation.catalog.send_modify(|catalog| revision = commit(catalog, cluster, message, mentioned));
-    respond(PublishResult::Committed(wire::Committed { subject, generation, revision, features }))
+    federation
+        .catalog
+        .send_modify(|catalog| revision = commit(catalog, cluster, message, mentioned));
+    respond(PublishResult::Committed(wire::Committed {
+        subject,
+        generation,
+        revision,
+        features,
+    }))
 }
 
 fn compare(
@@ -271,7 +319,11 @@ fn compare(
         });
         mentioned.push(key);
     }
-    wire::Compared { exports, bundle_same: false, revision: catalog.revision }
+    wire::Compared {
+        exports,
+        bundle_same: false,
+        revision: catalog.revision,
+    }
 }
 
 fn commit(
@@ -292,11 +344,18 @@ fn commit(
             let service = remove.service.unwrap().try_into().unwrap();
             return catalog.remove(&ItemKey::Export(service, cluster.clone()));
         }
-        PublishMessage::Bundle(bundle) => return catalog.put(Item::Bundle(bundle.try_into().unwrap())),
+        PublishMessage::Bundle(bundle) => {
+            return catalog.put(Item::Bundle(bundle.try_into().unwrap()));
+        }
         PublishMessage::SyncPoint(_) => {
-            let owned = |key: &ItemKey| matches!(key, ItemKey::Export(_, owner) if owner == cluster);
-            let withdrawn: Vec<_> =
-                catalog.items.keys().filter(|key| owned(key) && !mentioned.contains(key)).cloned().collect();
+            let owned =
+                |key: &ItemKey| matches!(key, ItemKey::Export(_, owner) if owner == cluster);
+            let withdrawn: Vec<_> = catalog
+                .items
+                .keys()
+                .filter(|key| owned(key) && !mentioned.contains(key))
+                .cloned()
+                .collect();
             for key in withdrawn {
                 catalog.remove(&key);
             }
@@ -306,7 +365,12 @@ fn commit(
 }
 
 /// The changes since revision `sent`, or a snapshot if this is zero on a new stream, and a progress message.
-fn watch_messages(catalog: &Catalog, sent: &mut u64, first: bool, stalled: bool) -> Vec<WatchMessage> {
+fn watch_messages(
+    catalog: &Catalog,
+    sent: &mut u64,
+    first: bool,
+    stalled: bool,
+) -> Vec<WatchMessage> {
     let mut messages = Vec::new();
     let snapshot = first && *sent == 0;
     if snapshot {
@@ -318,7 +382,10 @@ fn watch_messages(catalog: &Catalog, sent: &mut u64, first: bool, stalled: bool)
         }
     }
     if snapshot {
-        let end = wire::SnapshotEnd { revision: catalog.revision, incarnation: 0 };
+        let end = wire::SnapshotEnd {
+            revision: catalog.revision,
+            incarnation: 0,
+        };
         messages.push(WatchMessage::SnapshotEnd(end));
     } else {
         for (revision, key) in &catalog.removed {
@@ -328,8 +395,18 @@ fn watch_messages(catalog: &Catalog, sent: &mut u64, first: bool, stalled: bool)
         }
     }
     *sent = catalog.revision;
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_millis();
-    let leader_unix_millis = if stalled { 1 } else { u64::try_from(now).unwrap() };
-    messages.push(WatchMessage::Progress(wire::Progress { revision: catalog.revision, leader_unix_millis }));
+    let now = SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap()
+        .as_millis();
+    let leader_unix_millis = if stalled {
+        1
+    } else {
+        u64::try_from(now).unwrap()
+    };
+    messages.push(WatchMessage::Progress(wire::Progress {
+        revision: catalog.revision,
+        leader_unix_millis,
+    }));
     messages
 }

@@ -30,8 +30,15 @@ pub(super) async fn check(
         );
         return (StatusCode::FORBIDDEN, message).into_response();
     }
-    if request.headers().get(header::HOST).is_some_and(can_be_rebound) {
-        return (StatusCode::MISDIRECTED_REQUEST, "use localhost or an IP address as the host name\n")
+    if request
+        .headers()
+        .get(header::HOST)
+        .is_some_and(can_be_rebound)
+    {
+        return (
+            StatusCode::MISDIRECTED_REQUEST,
+            "use localhost or an IP address as the host name\n",
+        )
             .into_response();
     }
     next.run(request).await
@@ -40,13 +47,19 @@ pub(super) async fn check(
 /// The other loopback addresses do not count: sidecars forward the connections of remote clients from 127.0.0.6.
 /// A listener on one address of a machine is not reachable over loopback, so that address counts.
 fn is_local(client: IpAddr, listen: IpAddr) -> bool {
-    [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into(), listen.to_canonical()]
-        .contains(&client.to_canonical())
+    [
+        Ipv4Addr::LOCALHOST.into(),
+        Ipv6Addr::LOCALHOST.into(),
+        listen.to_canonical(),
+    ]
+    .contains(&client.to_canonical())
 }
 
 /// A website can make its own DNS name resolve to 127.0.0.1, and read a forwarded port through the operator's browser.
 fn can_be_rebound(host: &HeaderValue) -> bool {
-    let Ok(authority) = Authority::try_from(host.as_bytes()) else { return true };
+    let Ok(authority) = Authority::try_from(host.as_bytes()) else {
+        return true;
+    };
     let name = authority.host().trim_matches(['[', ']']);
     !name.eq_ignore_ascii_case("localhost") && name.parse::<IpAddr>().is_err()
 }
@@ -79,9 +92,18 @@ mod tests {
     #[test]
     fn only_localhost_and_addresses_are_accepted_as_hosts() {
         let is_denied = |host| can_be_rebound(&HeaderValue::from_static(host));
-        assert_eq!(["LOCALHOST:1", "127.0.0.1", "[::1]:15014", "10.0.0.5:80"].map(is_denied), [false; 4]);
         assert_eq!(
-            ["rebound.example", "localhost.example:1", "127.0.0.1.example", ""].map(is_denied),
+            ["LOCALHOST:1", "127.0.0.1", "[::1]:15014", "10.0.0.5:80"].map(is_denied),
+            [false; 4]
+        );
+        assert_eq!(
+            [
+                "rebound.example",
+                "localhost.example:1",
+                "127.0.0.1.example",
+                ""
+            ]
+            .map(is_denied),
             [true; 4]
         );
     }

@@ -13,11 +13,17 @@ pub struct Location {
 
 impl Location {
     pub(super) const fn unknown() -> Self {
-        Self { position: None, key: None }
+        Self {
+            position: None,
+            key: None,
+        }
     }
 
     pub(super) fn key(key: impl Into<String>) -> Self {
-        Self { position: None, key: Some(key.into()) }
+        Self {
+            position: None,
+            key: Some(key.into()),
+        }
     }
 
     /// The location of byte `offset` in `text`.
@@ -26,12 +32,20 @@ impl Location {
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
         let line = before.matches('\n').count() + 1;
         let column = before.get(line_start..).unwrap_or_default().chars().count() + 1;
-        let current = text.get(line_start..).unwrap_or_default().lines().next().unwrap_or_default();
+        let current = text
+            .get(line_start..)
+            .unwrap_or_default()
+            .lines()
+            .next()
+            .unwrap_or_default();
         let key = key_of_line(current).map(|key| match table_before(before) {
             Some(table) if !current.trim_start().starts_with('[') => format!("{table}.{key}"),
             _ => key.to_owned(),
         });
-        Self { position: Some((line, column)), key }
+        Self {
+            position: Some((line, column)),
+            key,
+        }
     }
 }
 
@@ -54,7 +68,11 @@ fn table_before(text: &str) -> Option<&str> {
 fn table_name(line: &str) -> Option<&str> {
     let line = line.split('#').next().unwrap_or_default().trim();
     let inner = line.strip_prefix('[')?.strip_suffix(']')?;
-    let name = inner.strip_prefix('[').and_then(|inner| inner.strip_suffix(']')).unwrap_or(inner).trim();
+    let name = inner
+        .strip_prefix('[')
+        .and_then(|inner| inner.strip_suffix(']'))
+        .unwrap_or(inner)
+        .trim();
     let is_allowed = |c: char| c.is_alphanumeric() || "_-.".contains(c);
     (!name.is_empty() && name.chars().all(is_allowed)).then_some(name)
 }

@@ -21,7 +21,9 @@ struct Ca {
 }
 
 fn problem(text: &str) -> String {
-    parse::<Sample>(Path::new("server.toml"), text).unwrap_err().to_string()
+    parse::<Sample>(Path::new("server.toml"), text)
+        .unwrap_err()
+        .to_string()
 }
 
 #[test]
@@ -42,15 +44,23 @@ fn error_names_key_of_invalid_value() {
 
 #[test]
 fn error_names_path_of_unknown_key() {
-    let message = problem("id = 1\nlisten = \"127.0.0.1:1\"\n\n[ca]\ncert = \"x\"\n  kee = \"y\"\n");
-    assert_eq!(message, "server.toml:6:3: `ca.kee`: unknown field `kee`, expected `cert`");
+    let message =
+        problem("id = 1\nlisten = \"127.0.0.1:1\"\n\n[ca]\ncert = \"x\"\n  kee = \"y\"\n");
+    assert_eq!(
+        message,
+        "server.toml:6:3: `ca.kee`: unknown field `kee`, expected `cert`"
+    );
 }
 
 #[test]
 fn error_names_line_in_array_of_tables() {
-    let message =
-        problem("id = 1\nlisten = \"127.0.0.1:1\"\n[[members]]\ncert = \"x\"\n[[members]] # two\ncert = 2\n");
-    assert!(message.starts_with("server.toml:6:8: `members.cert`: invalid type"), "{message}");
+    let message = problem(
+        "id = 1\nlisten = \"127.0.0.1:1\"\n[[members]]\ncert = \"x\"\n[[members]] # two\ncert = 2\n",
+    );
+    assert!(
+        message.starts_with("server.toml:6:8: `members.cert`: invalid type"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -76,5 +86,8 @@ fn rule_violation_names_key() {
 fn error_names_missing_file() {
     let error = load::<Sample>(Path::new("/nonexistent/server.toml")).unwrap_err();
     let chain = crate::exit::chain(&error).to_string();
-    assert!(chain.contains("cannot read /nonexistent/server.toml"), "{chain}");
+    assert!(
+        chain.contains("cannot read /nonexistent/server.toml"),
+        "{chain}"
+    );
 }

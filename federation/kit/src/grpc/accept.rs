@@ -44,7 +44,10 @@ impl AcceptLoop {
 
 const fn is_connection_error(kind: io::ErrorKind) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
-    matches!(kind, ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)
+    matches!(
+        kind,
+        ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted
+    )
 }
 
 #[cfg(test)]
@@ -63,7 +66,8 @@ mod tests {
         let mut accept = AcceptLoop::default();
         let begun = Instant::now();
         let mut next = async || {
-            std::future::poll_fn(|cx| accept.poll(cx, |_| Poll::Ready(results.pop().unwrap()))).await
+            std::future::poll_fn(|cx| accept.poll(cx, |_| Poll::Ready(results.pop().unwrap())))
+                .await
         };
         assert_eq!(next().await, 1);
         assert_eq!(begun.elapsed(), Duration::ZERO);

@@ -25,7 +25,10 @@ struct State {
 impl ChannelActivity {
     /// Records a handshake of one round trip.
     pub(super) fn record_handshake(&self, started: Instant) {
-        *self.state() = State { round_trip: started.elapsed(), progress_at: Some(Instant::now()) };
+        *self.state() = State {
+            round_trip: started.elapsed(),
+            progress_at: Some(Instant::now()),
+        };
     }
 
     pub(super) fn record_read(&self, bytes: usize) {
@@ -45,7 +48,11 @@ impl ChannelActivity {
     ///
     /// # Errors
     /// When the [deadline](Self::deadline) has passed.
-    pub async fn timeout<F: Future>(&self, limit: Duration, future: F) -> Result<F::Output, Elapsed> {
+    pub async fn timeout<F: Future>(
+        &self,
+        limit: Duration,
+        future: F,
+    ) -> Result<F::Output, Elapsed> {
         let (since, mut future) = (Instant::now(), pin!(future));
         loop {
             let result = timeout_at(self.deadline(since, limit), &mut future).await;
@@ -89,7 +96,10 @@ mod tests {
             let (activity, started) = (ChannelActivity::default(), Instant::now());
             sleep(round_trip).await;
             activity.record_handshake(started);
-            assert_eq!(activity.timeout(LIMIT, sleep(LIMIT * 2)).await.is_ok(), completes);
+            assert_eq!(
+                activity.timeout(LIMIT, sleep(LIMIT * 2)).await.is_ok(),
+                completes
+            );
         }
     }
 }

@@ -44,7 +44,9 @@ impl FromStr for LocalAddr {
                 Err(AddressError::NotAbsolute(path.display().to_string()))
             };
         }
-        let address: SocketAddr = text.parse().map_err(|_| AddressError::Unknown(text.to_owned()))?;
+        let address: SocketAddr = text
+            .parse()
+            .map_err(|_| AddressError::Unknown(text.to_owned()))?;
         if address.ip().is_loopback() {
             Ok(Self::Tcp(address))
         } else {
@@ -85,8 +87,17 @@ mod tests {
         for text in ["unix:/run/a.sock", "127.0.0.1:15010", "[::1]:15010"] {
             assert_eq!(text.parse::<LocalAddr>().unwrap().to_string(), text);
         }
-        assert!(matches!("unix:a.sock".parse::<LocalAddr>(), Err(AddressError::NotAbsolute(_))));
-        assert!(matches!("0.0.0.0:1".parse::<LocalAddr>(), Err(AddressError::NotLoopback(_))));
-        assert!(matches!("localhost:1".parse::<LocalAddr>(), Err(AddressError::Unknown(_))));
+        assert!(matches!(
+            "unix:a.sock".parse::<LocalAddr>(),
+            Err(AddressError::NotAbsolute(_))
+        ));
+        assert!(matches!(
+            "0.0.0.0:1".parse::<LocalAddr>(),
+            Err(AddressError::NotLoopback(_))
+        ));
+        assert!(matches!(
+            "localhost:1".parse::<LocalAddr>(),
+            Err(AddressError::Unknown(_))
+        ));
     }
 }

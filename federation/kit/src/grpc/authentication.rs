@@ -46,20 +46,30 @@ impl ClientLimits {
     /// Admits `max` unauthenticated connections, and closes each after `timeout`. No connection can authenticate.
     #[must_use]
     pub fn unauthenticated(max: usize, timeout: Duration) -> Self {
-        Self { timeout, unauthenticated: ConnectionLimit::new(max), authenticated: ConnectionLimit::new(0) }
+        Self {
+            timeout,
+            unauthenticated: ConnectionLimit::new(max),
+            authenticated: ConnectionLimit::new(0),
+        }
     }
 
     /// Also admits `max` authenticated connections, without a timeout.
     #[must_use]
     pub fn authenticated(self, max: usize) -> Self {
-        Self { authenticated: ConnectionLimit::new(max), ..self }
+        Self {
+            authenticated: ConnectionLimit::new(max),
+            ..self
+        }
     }
 
     /// `None` if there is no room for the connection.
     pub(super) fn admit(&self, peer: SocketAddr) -> Option<(Authentication, Expiry)> {
         let slot = self.unauthenticated.admit(peer.into())?;
         let (sender, owner) = mpsc::channel(1);
-        let authentication = Authentication { activity: slot.activity().clone(), owner: Some(sender) };
+        let authentication = Authentication {
+            activity: slot.activity().clone(),
+            owner: Some(sender),
+        };
         let expiry = self.clone().expire(slot, owner).inspect(move |reason| {
             tracing::debug!(%peer, reason, "closing a connection");
         });
@@ -140,7 +150,9 @@ mod tests {
     }
 
     fn is_open(expiry: &mut Expiry) -> bool {
-        expiry.check(&mut Context::from_waker(Waker::noop())).is_ok()
+        expiry
+            .check(&mut Context::from_waker(Waker::noop()))
+            .is_ok()
     }
 
     async fn is_open_after_timeout(expiry: &mut Expiry) -> bool {
@@ -153,7 +165,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn timeout_waits_only_for_verifications_that_began_before_it() {
-        let (authentication, mut expiry) = connect(&ClientLimits::unauthenticated(1, AUTHENTICATION_TIMEOUT));
+        let (authentication, mut expiry) =
+            connect(&ClientLimits::unauthenticated(1, AUTHENTICATION_TIMEOUT));
         let slow = authentication.begin();
         assert!(is_open_after_timeout(&mut expiry).await);
         let _late = authentication.begin();
@@ -174,7 +187,10 @@ mod tests {
         let (authentication, mut authenticated) = connect(&limits);
         authentication.confirm("demo");
         let [(_, mut first), (_, mut second)] = [connect(&limits), connect(&limits)];
-        assert_eq!([&mut authenticated, &mut first, &mut second].map(is_open), [true, false, true]);
+        assert_eq!(
+            [&mut authenticated, &mut first, &mut second].map(is_open),
+            [true, false, true]
+        );
         assert!(is_open_after_timeout(&mut authenticated).await);
         assert!(!is_open_after_timeout(&mut second).await);
     }
@@ -188,6 +204,9 @@ mod tests {
             is_open(&mut expiry);
             expiry
         });
-        assert_eq!(connections.each_mut().map(is_open), [false, true, false, true]);
+        assert_eq!(
+            connections.each_mut().map(is_open),
+            [false, true, false, true]
+        );
     }
 }

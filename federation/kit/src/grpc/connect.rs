@@ -36,8 +36,11 @@ pub struct ChannelTimeouts {
 
 impl ChannelTimeouts {
     /// For channels that leave the cluster. Their calls need timeouts too, to notice a failed server sooner.
-    pub const LONG_LINK: Self =
-        Self { connect: CONNECT_TIMEOUT, ping_interval: PING_INTERVAL, ping_timeout: PING_TIMEOUT };
+    pub const LONG_LINK: Self = Self {
+        connect: CONNECT_TIMEOUT,
+        ping_interval: PING_INTERVAL,
+        ping_timeout: PING_TIMEOUT,
+    };
 }
 
 impl Default for ChannelTimeouts {
@@ -69,7 +72,14 @@ pub fn connect_tls_with(
     config: Arc<ClientConfig>,
     server_name: ServerName<'static>,
 ) -> Channel {
-    connect_tls_observed(timeouts, address, None, config, server_name, ChannelActivity::default())
+    connect_tls_observed(
+        timeouts,
+        address,
+        None,
+        config,
+        server_name,
+        ChannelActivity::default(),
+    )
 }
 
 /// Like [`connect_tls_with`], but connects with [`connect_tcp`], and records handshakes and received data in `activity`.
@@ -133,7 +143,8 @@ pub fn connect_local(address: &LocalAddr) -> Channel {
         LocalAddr::Unix(path) => connect_unix(path),
         LocalAddr::Tcp(address) => {
             let address = *address;
-            let connector = service_fn(move |_: Uri| async move { tcp(address).await.map(TokioIo::new) });
+            let connector =
+                service_fn(move |_: Uri| async move { tcp(address).await.map(TokioIo::new) });
             endpoint(ChannelTimeouts::default()).connect_with_connector_lazy(connector)
         }
     }

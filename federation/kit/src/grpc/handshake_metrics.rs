@@ -49,13 +49,15 @@ impl HandshakeFailure {
     /// Classifies the error of a server-side handshake.
     #[must_use]
     pub fn of(error: &io::Error) -> Self {
-        let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
+        let tls = error
+            .get_ref()
+            .and_then(|inner| inner.downcast_ref::<rustls::Error>());
         match tls {
             None => Self::Closed,
             Some(rustls::Error::NoCertificatesPresented) => Self::NoCertificate,
-            Some(rustls::Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)) => {
-                Self::NotAuthorized
-            }
+            Some(rustls::Error::InvalidCertificate(
+                CertificateError::ApplicationVerificationFailure,
+            )) => Self::NotAuthorized,
             Some(rustls::Error::InvalidCertificate(_)) => Self::BadCertificate,
             Some(rustls::Error::AlertReceived(_)) => Self::RefusedByPeer,
             Some(_) => Self::Protocol,
@@ -75,14 +77,20 @@ impl HandshakeMetrics {
     pub fn register(registry: &mut Registry) -> Self {
         Self {
             done: register(registry, "tls_handshakes", "TLS handshakes that succeeded"),
-            failed: register(registry, "tls_handshake_failures", "TLS handshakes that failed, by reason"),
+            failed: register(
+                registry,
+                "tls_handshake_failures",
+                "TLS handshakes that failed, by reason",
+            ),
         }
     }
 
     /// Number of handshakes that failed for this reason.
     #[must_use]
     pub fn failures(&self, failure: HandshakeFailure) -> u64 {
-        self.failed.get_or_create(&[("reason", failure.reason())]).get()
+        self.failed
+            .get_or_create(&[("reason", failure.reason())])
+            .get()
     }
 
     /// Number of successful handshakes.
@@ -96,6 +104,8 @@ impl HandshakeMetrics {
     }
 
     pub(super) fn failed(&self, failure: HandshakeFailure) {
-        self.failed.get_or_create(&[("reason", failure.reason())]).inc();
+        self.failed
+            .get_or_create(&[("reason", failure.reason())])
+            .inc();
     }
 }

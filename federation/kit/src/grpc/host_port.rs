@@ -7,7 +7,9 @@ pub const MAX_HOST_PORT: usize = 261;
 /// brackets. Names are resolved when connecting.
 #[must_use]
 pub fn is_host_port(text: &str) -> bool {
-    let Some((host, port)) = text.rsplit_once(':') else { return false };
+    let Some((host, port)) = text.rsplit_once(':') else {
+        return false;
+    };
     let is_allowed = |c: char| c.is_ascii_graphic() && !matches!(c, '/' | '@');
     !host.is_empty()
         && text.len() <= MAX_HOST_PORT
@@ -27,11 +29,26 @@ mod tests {
 
     #[test]
     fn only_host_and_port_is_valid() {
-        for good in ["a:1", "127.0.0.1:7400", "[::1]:7400", "server-0.isthmus.svc:7400"] {
+        for good in [
+            "a:1",
+            "127.0.0.1:7400",
+            "[::1]:7400",
+            "server-0.isthmus.svc:7400",
+        ] {
             assert!(is_host_port(good), "{good}");
         }
         let long = format!("{}:1", "a".repeat(300));
-        for wrong in ["", "a", "a:", ":1", "a:0", "a:65536", "http://a:1", "a b:1", &long] {
+        for wrong in [
+            "",
+            "a",
+            "a:",
+            ":1",
+            "a:0",
+            "a:65536",
+            "http://a:1",
+            "a b:1",
+            &long,
+        ] {
             assert!(!is_host_port(wrong), "{wrong}");
         }
         assert_eq!(split_host_port("[::1]:7400"), Some(("::1", 7400)));

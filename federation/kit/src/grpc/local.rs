@@ -22,7 +22,11 @@ pub struct LocalIncoming(Listener);
 #[derive(Debug)]
 enum Listener {
     Unix(UnixIncoming),
-    Tcp { listener: TcpListener, local: SocketAddr, accept: AcceptLoop },
+    Tcp {
+        listener: TcpListener,
+        local: SocketAddr,
+        accept: AcceptLoop,
+    },
 }
 
 /// The peer of a local connection.
@@ -53,11 +57,17 @@ impl LocalIncoming {
     /// When the address is in use, not available or not permitted.
     pub async fn bind(address: &LocalAddr) -> Result<Self, BindError> {
         match address {
-            LocalAddr::Unix(path) => bind_unix(path).await.map(|incoming| Self(Listener::Unix(incoming))),
+            LocalAddr::Unix(path) => bind_unix(path)
+                .await
+                .map(|incoming| Self(Listener::Unix(incoming))),
             LocalAddr::Tcp(address) => {
                 let listener = bind::tcp(*address).await?;
                 let local = bind::bound(&listener, *address)?;
-                Ok(Self(Listener::Tcp { listener, local, accept: AcceptLoop::default() }))
+                Ok(Self(Listener::Tcp {
+                    listener,
+                    local,
+                    accept: AcceptLoop::default(),
+                }))
             }
         }
     }
@@ -77,15 +87,19 @@ impl Stream for LocalIncoming {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         match &mut self.get_mut().0 {
-            Listener::Unix(incoming) => {
-                Pin::new(incoming).poll_next(cx).map(|next| next.map(|one| one.map(LocalConnection::Unix)))
-            }
-            Listener::Tcp { listener, accept, .. } => {
-                accept.poll(cx, |cx| listener.poll_accept(cx)).map(|(stream, peer)| {
-                    // Messages are small in both directions. Without the option the connection still works.
-                    let _ = stream.set_nodelay(true);
-                    Some(Ok(LocalConnection::Tcp(stream, peer)))
-                })
+            Listener::Unix(incoming) => Pin::new(incoming)
+                .poll_next(cx)
+                .map(|next| next.map(|one| one.map(LocalConnection::Unix))),
+            Listener::Tcp {
+                listener, accept, ..
+            } => {
+                accept
+                    .poll(cx, |cx| listener.poll_accept(cx))
+                    .map(|(stream, peer)| {
+                        // Messages are small in both directions. Without the option the connection still works.
+                        let _ = stream.set_nodelay(true);
+                        Some(Ok(LocalConnection::Tcp(stream, peer)))
+                    })
             }
         }
     }
@@ -96,9 +110,9 @@ impl Connected for LocalConnection {
 
     fn connect_info(&self) -> LocalPeer {
         match self {
-            Self::Unix(stream) => {
-                LocalPeer::Unix { pid: stream.peer_cred().ok().and_then(|peer| peer.pid()) }
-            }
+            Self::Unix(stream) => LocalPeer::Unix {
+                pid: stream.peer_cred().ok().and_then(|peer| peer.pid()),
+            },
             Self::Tcp(_, peer) => LocalPeer::Tcp(*peer),
         }
     }
@@ -118,7 +132,11 @@ impl AsyncRead for LocalConnection {
 }
 
 impl AsyncWrite for LocalConnection {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Unix(stream) => Pin::new(stream).poll_write(cx, bytes),
             Self::Tcp(stream, _) => Pin::new(stream).poll_write(cx, bytes),

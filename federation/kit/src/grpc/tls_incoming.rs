@@ -75,7 +75,11 @@ impl TlsIncoming {
         Ok(Self {
             listener,
             local,
-            acceptor: Handshake { config, metrics, clients: None },
+            acceptor: Handshake {
+                config,
+                metrics,
+                clients: None,
+            },
             accept: AcceptLoop::default(),
             limit: ConnectionLimit::new(MAX_HANDSHAKES),
             handshakes: JoinSet::new(),
@@ -104,7 +108,12 @@ impl TlsIncoming {
 }
 
 impl Handshake {
-    async fn run(self, tcp: TcpStream, peer: SocketAddr, slot: Slot<Source>) -> Option<TlsConnection> {
+    async fn run(
+        self,
+        tcp: TcpStream,
+        peer: SocketAddr,
+        slot: Slot<Source>,
+    ) -> Option<TlsConnection> {
         reduce_latency(&tcp);
         let (failure, error) = tokio::select! {
             biased;
@@ -125,7 +134,11 @@ impl Handshake {
         None
     }
 
-    async fn accept(&self, tcp: TcpStream, activity: &Activity) -> io::Result<TlsStream<TcpStream>> {
+    async fn accept(
+        &self,
+        tcp: TcpStream,
+        activity: &Activity,
+    ) -> io::Result<TlsStream<TcpStream>> {
         let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await?;
         let busy = activity.begin();
         let mut handshake = pin!(hello.into_stream(Arc::clone(&self.config)));
@@ -136,7 +149,12 @@ impl Handshake {
         handshake.await
     }
 
-    fn record_failure(&self, peer: SocketAddr, failure: HandshakeFailure, error: Option<io::Error>) {
+    fn record_failure(
+        &self,
+        peer: SocketAddr,
+        failure: HandshakeFailure,
+        error: Option<io::Error>,
+    ) {
         let error = error.map(tracing::field::display);
         tracing::debug!(%peer, reason = failure.reason(), error, "tls handshake failed");
         self.metrics.failed(failure);
@@ -160,8 +178,13 @@ impl Stream for TlsIncoming {
             match this.accept.poll(cx, |cx| this.listener.poll_accept(cx)) {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready((tcp, peer)) => match this.limit.admit(peer.into()) {
-                    Some(slot) => drop(this.handshakes.spawn(this.acceptor.clone().run(tcp, peer, slot))),
-                    None => this.acceptor.record_failure(peer, HandshakeFailure::Overloaded, None),
+                    Some(slot) => drop(
+                        this.handshakes
+                            .spawn(this.acceptor.clone().run(tcp, peer, slot)),
+                    ),
+                    None => this
+                        .acceptor
+                        .record_failure(peer, HandshakeFailure::Overloaded, None),
                 },
             }
         }

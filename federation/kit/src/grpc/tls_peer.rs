@@ -37,9 +37,20 @@ pub struct TlsConnection {
 impl TlsConnection {
     pub(super) fn new(stream: TlsStream<TcpStream>, address: SocketAddr) -> Self {
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let chain = chain.iter().map(|certificate| certificate.clone().into_owned()).collect();
-        let peer = TlsPeer { address, chain, authentication: Authentication::default() };
-        Self { stream, peer, expiry: Expiry::Never }
+        let chain = chain
+            .iter()
+            .map(|certificate| certificate.clone().into_owned())
+            .collect();
+        let peer = TlsPeer {
+            address,
+            chain,
+            authentication: Authentication::default(),
+        };
+        Self {
+            stream,
+            peer,
+            expiry: Expiry::Never,
+        }
     }
 
     /// Applies `limits` if the client has no certificate. `None` if there is no room for the connection.
@@ -84,7 +95,11 @@ impl AsyncRead for TlsConnection {
 }
 
 impl AsyncWrite for TlsConnection {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         self.get_mut().open_stream(cx)?.poll_write(cx, bytes)
     }
 
@@ -93,7 +108,9 @@ impl AsyncWrite for TlsConnection {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.get_mut().open_stream(cx)?.poll_write_vectored(cx, slices)
+        self.get_mut()
+            .open_stream(cx)?
+            .poll_write_vectored(cx, slices)
     }
 
     fn is_write_vectored(&self) -> bool {

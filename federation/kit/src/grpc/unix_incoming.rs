@@ -65,7 +65,12 @@ pub async fn bind_unix(path: &Path) -> Result<UnixIncoming, BindError> {
         let _ = std::fs::remove_file(&temporary);
         fail(error)
     })?;
-    Ok(UnixIncoming { listener, path: path.to_owned(), file, accept: AcceptLoop::default() })
+    Ok(UnixIncoming {
+        listener,
+        path: path.to_owned(),
+        file,
+        accept: AcceptLoop::default(),
+    })
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -82,19 +87,28 @@ async fn existing_socket(path: &Path) -> io::Result<ExistingSocket> {
         Err(error) => return Err(error),
     };
     if !metadata.file_type().is_socket() {
-        return Err(io::Error::new(io::ErrorKind::AlreadyExists, "the path exists and is not a socket"));
+        return Err(io::Error::new(
+            io::ErrorKind::AlreadyExists,
+            "the path exists and is not a socket",
+        ));
     }
     match UnixStream::connect(path).await {
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Ok(ExistingSocket::Stale),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(ExistingSocket::None),
         Err(error) => Err(error),
-        Ok(_) => Err(io::Error::new(io::ErrorKind::AddrInUse, "another process listens on it")),
+        Ok(_) => Err(io::Error::new(
+            io::ErrorKind::AddrInUse,
+            "another process listens on it",
+        )),
     }
 }
 
 impl FileId {
     fn of(path: &Path) -> io::Result<Self> {
-        std::fs::symlink_metadata(path).map(|found| Self { device: found.dev(), inode: found.ino() })
+        std::fs::symlink_metadata(path).map(|found| Self {
+            device: found.dev(),
+            inode: found.ino(),
+        })
     }
 }
 
@@ -111,7 +125,9 @@ impl Stream for UnixIncoming {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
-        this.accept.poll(cx, |cx| this.listener.poll_accept(cx)).map(|(stream, _)| Some(Ok(stream)))
+        this.accept
+            .poll(cx, |cx| this.listener.poll_accept(cx))
+            .map(|(stream, _)| Some(Ok(stream)))
     }
 }
 

@@ -23,7 +23,9 @@ impl NoProxy {
             } else if let Ok(ip) = entry.trim_matches(['[', ']']).parse::<IpAddr>() {
                 parsed.networks.push(ip.into());
             } else {
-                parsed.domains.push(normalize(entry.trim_start_matches('*')));
+                parsed
+                    .domains
+                    .push(normalize(entry.trim_start_matches('*')));
             }
         }
         parsed
@@ -34,7 +36,10 @@ impl NoProxy {
             return true;
         }
         if let Ok(ip) = host.parse::<IpAddr>() {
-            return self.networks.iter().any(|network| network.contains(&ip.to_canonical()));
+            return self
+                .networks
+                .iter()
+                .any(|network| network.contains(&ip.to_canonical()));
         }
         let host = normalize(host);
         self.domains.iter().any(|domain| host.ends_with(domain))

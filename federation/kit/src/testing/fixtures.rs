@@ -16,8 +16,12 @@ pub fn load(name: &str, write: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
         fs::write(Path::new(&directory).join(name), &bytes).expect("the directory is writable");
         return bytes;
     }
-    fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join(DIRECTORY).join(name))
-        .expect("the fixture is checked in")
+    fs::read(
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join(DIRECTORY)
+            .join(name),
+    )
+    .expect("the fixture is checked in")
 }
 
 /// Compares what this release has written with a fixture.

@@ -66,16 +66,28 @@ impl ErrorWatch {
         drain: &Drain,
     ) -> Option<Self> {
         let max_increase = drain.options.max_error_increase?;
-        let affected =
-            view.exports.iter().filter(|(_, all)| all.get(cluster).is_some_and(|it| scope.affects(it)));
+        let affected = view
+            .exports
+            .iter()
+            .filter(|(_, all)| all.get(cluster).is_some_and(|it| scope.affects(it)));
         let services = affected.map(|(service, exporters)| {
             let clients = clients_of(exporters.values().map(AsRef::as_ref));
-            (service.clone(), WatchedService { clients, ..WatchedService::default() })
+            (
+                service.clone(),
+                WatchedService {
+                    clients,
+                    ..WatchedService::default()
+                },
+            )
         });
         Some(Self {
             started_at: drain.at,
             max_increase,
-            ignored_target: if matches!(scope, DrainScope::Zone(_)) { None } else { Some(cluster.clone()) },
+            ignored_target: if matches!(scope, DrainScope::Zone(_)) {
+                None
+            } else {
+                Some(cluster.clone())
+            },
             baseline_until: UnixMillis(0),
             services: services.collect(),
         })
@@ -88,7 +100,11 @@ impl ErrorWatch {
 
     /// Adds the calls that a cluster made before the drain.
     pub fn add_baseline(&mut self, client: &ClusterId, report: &TrafficReport) {
-        for (service, watched) in self.services.iter_mut().filter(|(_, it)| it.has_client(client)) {
+        for (service, watched) in self
+            .services
+            .iter_mut()
+            .filter(|(_, it)| it.has_client(client))
+        {
             watched.baseline = watched.baseline.plus(Calls::of(report, service, None));
         }
     }
@@ -106,9 +122,15 @@ impl ErrorWatch {
         if now < self.started_at.plus(report.interval_ms.into()) {
             return;
         }
-        for (service, watched) in self.services.iter_mut().filter(|(_, it)| it.has_client(client)) {
+        for (service, watched) in self
+            .services
+            .iter_mut()
+            .filter(|(_, it)| it.has_client(client))
+        {
             let calls = Calls::of(report, service, self.ignored_target.as_ref());
-            watched.recent.retain(|(at, _)| now.since(*at) < WINDOW_MILLIS);
+            watched
+                .recent
+                .retain(|(at, _)| now.since(*at) < WINDOW_MILLIS);
             match watched.recent.back_mut() {
                 _ if calls.all == 0 => {}
                 Some((at, sum)) if now.since(*at) < RESOLUTION_MILLIS => *sum = sum.plus(calls),
@@ -120,7 +142,10 @@ impl ErrorWatch {
     /// The service with the most errors among those that exceed the limit.
     pub fn failing_service(&self, now: UnixMillis) -> Option<FailingService> {
         let failing = self.services.iter().filter_map(|(service, watched)| {
-            let recent = watched.recent.iter().filter(|(at, _)| now.since(*at) < WINDOW_MILLIS);
+            let recent = watched
+                .recent
+                .iter()
+                .filter(|(at, _)| now.since(*at) < WINDOW_MILLIS);
             let calls = recent.fold(Calls::default(), |sum, (_, calls)| sum.plus(*calls));
             let limit = watched.baseline.failed_millionths() + u64::from(self.max_increase) * 1_000;
             let is_significant = calls.all >= MIN_CALLS && calls.failed >= MIN_FAILURES;
@@ -129,31 +154,48 @@ impl ErrorWatch {
         });
         let (millionths, service) = failing.max()?;
         let failed_share = u32::try_from(millionths.div_ceil(1_000)).unwrap_or(u32::MAX);
-        Some(FailingService { service: service.clone(), failed_share })
+        Some(FailingService {
+            service: service.clone(),
+            failed_share,
+        })
     }
 }
 
 impl WatchedService {
     fn has_client(&self, cluster: &ClusterId) -> bool {
-        self.clients.as_ref().is_none_or(|clients| clients.contains(cluster))
+        self.clients
+            .as_ref()
+            .is_none_or(|clients| clients.contains(cluster))
     }
 }
 
 impl Calls {
     fn of(report: &TrafficReport, service: &ServiceId, ignored_target: Option<&ClusterId>) -> Self {
-        let targets =
-            report.imports.range((service.clone(), None)..).take_while(|((id, _), _)| id == service);
+        let targets = report
+            .imports
+            .range((service.clone(), None)..)
+            .take_while(|((id, _), _)| id == service);
         // The baseline covers all targets. Without the calls to the drained cluster, the same failures would be a larger share.
         let calls = targets.map(|((_, target), stats)| {
             let is_ignored = target.is_some() && target.as_ref() == ignored_target;
-            let failed = if is_ignored { 0 } else { u64::from(stats.failed_calls()) };
-            Self { all: stats.calls().into(), failed }
+            let failed = if is_ignored {
+                0
+            } else {
+                u64::from(stats.failed_calls())
+            };
+            Self {
+                all: stats.calls().into(),
+                failed,
+            }
         });
         calls.fold(Self::default(), Self::plus)
     }
 
     fn plus(self, other: Self) -> Self {
-        Self { all: self.all.saturating_add(other.all), failed: self.failed.saturating_add(other.failed) }
+        Self {
+            all: self.all.saturating_add(other.all),
+            failed: self.failed.saturating_add(other.failed),
+        }
     }
 
     fn failed_millionths(self) -> u64 {
@@ -164,7 +206,9 @@ impl Calls {
 fn clients_of<'a>(exports: impl Iterator<Item = &'a Export>) -> Option<BTreeSet<ClusterId>> {
     let mut clients = BTreeSet::new();
     for export in exports {
-        let ExportScope::Clusters(named) = &export.scope else { return None };
+        let ExportScope::Clusters(named) = &export.scope else {
+            return None;
+        };
         clients.extend(named.iter().chain([&export.cluster]).cloned());
     }
     Some(clients)

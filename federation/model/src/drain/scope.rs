@@ -38,7 +38,10 @@ impl DrainScope {
         match self {
             Self::Cluster => true,
             Self::Service(service) => *service == export.service,
-            Self::Zone(zone) => export.localities.iter().any(|locality| locality.zone.as_ref() == Some(zone)),
+            Self::Zone(zone) => export
+                .localities
+                .iter()
+                .any(|locality| locality.zone.as_ref() == Some(zone)),
         }
     }
 

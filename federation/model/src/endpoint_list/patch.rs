@@ -19,24 +19,50 @@ pub struct ExportPatch {
 impl ExportPatch {
     /// The patch from `old` to `new`. `None` unless both list their endpoints.
     pub fn between(old: &Export, new: &Export) -> Option<Self> {
-        Self::of(new, old.endpoint_list.as_ref()?.changed(new.endpoint_list.as_ref()?))
+        Self::of(
+            new,
+            old.endpoint_list
+                .as_ref()?
+                .changed(new.endpoint_list.as_ref()?),
+        )
     }
 
     /// The patch to `new` from any version that differs at most in the `changed` endpoints. `None` unless `new` lists its endpoints.
     pub fn of(new: &Export, changed: impl IntoIterator<Item = EndpointId>) -> Option<Self> {
         let all = new.endpoint_list.as_ref()?.endpoints();
-        let (listed, removed): (BTreeSet<_>, _) = changed.into_iter().partition(|id| all.contains_key(id));
-        let listed = listed.into_iter().filter_map(|id| Some((id, all.get(&id)?.clone())));
-        Some(Self { export: Export { endpoint_list: Some(listed.collect()), ..new.clone() }, removed })
+        let (listed, removed): (BTreeSet<_>, _) =
+            changed.into_iter().partition(|id| all.contains_key(id));
+        let listed = listed
+            .into_iter()
+            .filter_map(|id| Some((id, all.get(&id)?.clone())));
+        Some(Self {
+            export: Export {
+                endpoint_list: Some(listed.collect()),
+                ..new.clone()
+            },
+            removed,
+        })
     }
 
     /// The new version. `None` unless `old` lists its endpoints.
     pub fn apply(&self, old: &Export) -> Option<Export> {
-        let (old, changed) = (old.endpoint_list.as_ref()?, self.export.endpoint_list.as_ref()?.endpoints());
+        let (old, changed) = (
+            old.endpoint_list.as_ref()?,
+            self.export.endpoint_list.as_ref()?.endpoints(),
+        );
         let is_kept = |id: &EndpointId| !self.removed.contains(id) && !changed.contains_key(id);
-        let endpoints = old.endpoints().iter().filter(|(id, _)| is_kept(id)).chain(changed);
-        let list = endpoints.map(|(id, endpoint)| (*id, endpoint.clone())).collect();
-        Some(Export { endpoint_list: Some(list), ..self.export.clone() })
+        let endpoints = old
+            .endpoints()
+            .iter()
+            .filter(|(id, _)| is_kept(id))
+            .chain(changed);
+        let list = endpoints
+            .map(|(id, endpoint)| (*id, endpoint.clone()))
+            .collect();
+        Some(Export {
+            endpoint_list: Some(list),
+            ..self.export.clone()
+        })
     }
 }
 
@@ -44,7 +70,10 @@ impl EndpointList {
     /// The endpoints that `new` adds, removes or changes.
     pub fn changed(&self, new: &Self) -> Vec<EndpointId> {
         let removed = self.0.keys().filter(|id| !new.0.contains_key(id));
-        let changed = new.0.iter().filter(|(id, endpoint)| self.0.get(id) != Some(endpoint));
+        let changed = new
+            .0
+            .iter()
+            .filter(|(id, endpoint)| self.0.get(id) != Some(endpoint));
         removed.chain(changed.map(|(id, _)| id)).copied().collect()
     }
 }

@@ -15,7 +15,13 @@ pub(super) struct Table {
 }
 
 /// A tuple, because field names would take most of the space.
-type Row = (EndpointId, usize, EndpointState, Option<Zone>, Option<PortName>);
+type Row = (
+    EndpointId,
+    usize,
+    EndpointState,
+    Option<Zone>,
+    Option<PortName>,
+);
 
 impl EndpointList {
     /// The distinct classes, and the index of each endpoint's class. Equal lists have equal results.
@@ -39,7 +45,9 @@ impl From<EndpointList> for Table {
         Self {
             classes: classes.into_iter().cloned().collect(),
             endpoints: rows
-                .map(|((id, it), class)| (*id, class, it.state, it.zone.clone(), it.hostname.clone()))
+                .map(|((id, it), class)| {
+                    (*id, class, it.state, it.zone.clone(), it.hostname.clone())
+                })
                 .collect(),
         }
     }
@@ -49,10 +57,23 @@ impl TryFrom<Table> for EndpointList {
     type Error = &'static str;
 
     fn try_from(Table { classes, endpoints }: Table) -> Result<Self, Self::Error> {
-        let endpoints = endpoints.into_iter().map(|(id, class, state, zone, hostname)| {
-            let class = classes.get(class).cloned().ok_or("an endpoint has an unknown class")?;
-            Ok((id, ListedEndpoint { state, zone, hostname, class }))
-        });
+        let endpoints = endpoints
+            .into_iter()
+            .map(|(id, class, state, zone, hostname)| {
+                let class = classes
+                    .get(class)
+                    .cloned()
+                    .ok_or("an endpoint has an unknown class")?;
+                Ok((
+                    id,
+                    ListedEndpoint {
+                        state,
+                        zone,
+                        hostname,
+                        class,
+                    },
+                ))
+            });
         endpoints.collect()
     }
 }

@@ -4,15 +4,27 @@ use super::*;
 use crate::export::Export;
 use crate::testing::{self, listed_endpoint};
 
-const STATES: [EndpointState; 3] =
-    [EndpointState::Ready, EndpointState::Terminating, EndpointState::NotReady];
+const STATES: [EndpointState; 3] = [
+    EndpointState::Ready,
+    EndpointState::Terminating,
+    EndpointState::NotReady,
+];
 
 fn export(endpoints: impl IntoIterator<Item = (u64, (usize, &'static str))>) -> Export {
     let endpoint = |(id, (state, version)): (u64, (usize, &str))| {
-        (EndpointId(id), ListedEndpoint { state: STATES[state], ..listed_endpoint(&[("version", version)]) })
+        (
+            EndpointId(id),
+            ListedEndpoint {
+                state: STATES[state],
+                ..listed_endpoint(&[("version", version)])
+            },
+        )
     };
     let endpoint_list = Some(endpoints.into_iter().map(endpoint).collect());
-    Export { endpoint_list, ..testing::export("west", "demo/web") }
+    Export {
+        endpoint_list,
+        ..testing::export("west", "demo/web")
+    }
 }
 
 fn exports() -> impl Strategy<Value = Export> {
@@ -34,23 +46,32 @@ proptest! {
 #[test]
 fn patch_does_not_grow_with_the_service() {
     let bytes = |count: u64| {
-        let with_first = |state| export((0..count).map(|id| (id, (if id == 0 { state } else { 0 }, "v1"))));
-        rmp_serde::to_vec_named(&ExportPatch::between(&with_first(0), &with_first(2))).unwrap().len()
+        let with_first =
+            |state| export((0..count).map(|id| (id, (if id == 0 { state } else { 0 }, "v1"))));
+        rmp_serde::to_vec_named(&ExportPatch::between(&with_first(0), &with_first(2)))
+            .unwrap()
+            .len()
     };
     assert_eq!(bytes(2), bytes(1_000));
 }
 
 #[test]
 fn equal_classes_are_stored_once() {
-    let list = export([(1, (0, "v1")), (2, (0, "v2")), (3, (2, "v1"))]).endpoint_list.unwrap();
+    let list = export([(1, (0, "v1")), (2, (0, "v2")), (3, (2, "v1"))])
+        .endpoint_list
+        .unwrap();
     assert_eq!(list.indexed().1, [0, 1, 0]);
 }
 
 #[test]
 fn terminating_endpoints_serve_only_without_ready_ones() {
     let serving = |states: &[usize], port: u16| -> Vec<u64> {
-        let list = export((0..).zip(states.iter().map(|state| (*state, "v1")))).endpoint_list.unwrap();
-        list.serving(port.try_into().unwrap()).map(|(id, _)| id.0).collect()
+        let list = export((0..).zip(states.iter().map(|state| (*state, "v1"))))
+            .endpoint_list
+            .unwrap();
+        list.serving(port.try_into().unwrap())
+            .map(|(id, _)| id.0)
+            .collect()
     };
     assert_eq!(serving(&[1, 0, 2, 0], 80), [1, 3]);
     assert_eq!(serving(&[1, 2], 80), [0]);

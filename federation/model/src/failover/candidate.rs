@@ -45,9 +45,16 @@ pub(super) struct Candidate<'e> {
 
 impl<'a> Evaluator<'a> {
     pub(super) fn new(caller: &'a Caller<'a>, policy: Option<&'a FailoverPolicy>) -> Self {
-        let region = caller.clusters.get(caller.cluster).and_then(|cluster| cluster.region.as_ref());
+        let region = caller
+            .clusters
+            .get(caller.cluster)
+            .and_then(|cluster| cluster.region.as_ref());
         let policy = policy.map_or_else(|| Cow::Owned(FailoverPolicy::default()), Cow::Borrowed);
-        Self { caller, region, policy }
+        Self {
+            caller,
+            region,
+            policy,
+        }
     }
 
     pub(super) fn policy(&self) -> &FailoverPolicy {
@@ -58,10 +65,20 @@ impl<'a> Evaluator<'a> {
         let id = &export.cluster;
         let cluster = self.caller.clusters.get(id);
         let local = id == self.caller.cluster;
-        let link = if local { None } else { self.caller.inputs.links.get(id) };
-        let lease = if local { None } else { cluster.map(|cluster| &cluster.lease) };
-        let (ramp_up, next_change_at) =
-            self.ramp_up([export.recovery, link.map(|link| link.recovery).unwrap_or_default()]);
+        let link = if local {
+            None
+        } else {
+            self.caller.inputs.links.get(id)
+        };
+        let lease = if local {
+            None
+        } else {
+            cluster.map(|cluster| &cluster.lease)
+        };
+        let (ramp_up, next_change_at) = self.ramp_up([
+            export.recovery,
+            link.map(|link| link.recovery).unwrap_or_default(),
+        ]);
         let paths = match cluster {
             Some(exporter) if !local => self.paths(exporter, link),
             _ => Vec::new(),
@@ -70,14 +87,18 @@ impl<'a> Evaluator<'a> {
             export,
             reason: self.reason(export, cluster, link, &paths, ramp_up),
             paths,
-            round_trip: link.and_then(|link| link.round_trip).map(|percentiles| percentiles.p50),
+            round_trip: link
+                .and_then(|link| link.round_trip)
+                .map(|percentiles| percentiles.p50),
             lease_expired_at: match lease {
                 Some(Lease::Expired { at }) if link.is_some_and(Link::is_reachable) => Some(*at),
                 _ => None,
             },
             ramp_up,
             next_change_at,
-            traffic: cluster.map(|cluster| cluster.traffic_of(&export.service)).unwrap_or_default(),
+            traffic: cluster
+                .map(|cluster| cluster.traffic_of(&export.service))
+                .unwrap_or_default(),
             weight: match &self.policy.order {
                 Order::Weights(weights) => weights.get(id).copied(),
                 Order::Region | Order::Latency | Order::Clusters(_) => None,
@@ -96,18 +117,29 @@ impl<'a> Evaluator<'a> {
         let relay = |path: &Path| clusters.get(path.relay()?);
         paths.retain(|path| relay(path).is_none_or(|relay| self.allows(relay.region.as_ref())));
         paths.sort_by_key(|path| {
-            let position = |relay: &Cluster| link?.relays.iter().position(|working| *working == relay.id);
+            let position =
+                |relay: &Cluster| link?.relays.iter().position(|working| *working == relay.id);
             let has_failed = link.is_some_and(|link| !link.may_use(path));
-            (has_failed, relay(path).map(|relay| (relay.traffic == Traffic::NONE, position(relay))))
+            (
+                has_failed,
+                relay(path).map(|relay| (relay.traffic == Traffic::NONE, position(relay))),
+            )
         });
         paths
     }
 
     /// The lower traffic of the two ramp-ups, and when the next step of either begins.
     fn ramp_up(&self, recoveries: [Recovery; 2]) -> (Traffic, Option<UnixMillis>) {
-        let allowed =
-            recoveries.map(|recovery| self.policy.ramp_up.allowed_traffic(recovery, self.caller.now));
-        let traffic = allowed.iter().map(|(traffic, _)| *traffic).min().unwrap_or_default();
+        let allowed = recoveries.map(|recovery| {
+            self.policy
+                .ramp_up
+                .allowed_traffic(recovery, self.caller.now)
+        });
+        let traffic = allowed
+            .iter()
+            .map(|(traffic, _)| *traffic)
+            .min()
+            .unwrap_or_default();
         (traffic, allowed.iter().filter_map(|(_, next)| *next).min())
     }
 
@@ -121,23 +153,36 @@ impl<'a> Evaluator<'a> {
     ) -> RankReason {
         let (id, ready) = (&export.cluster, export.ready());
         if ready == 0 {
-            return RankReason::NotReady { total: export.total() };
+            return RankReason::NotReady {
+                total: export.total(),
+            };
         }
         if cluster.is_some_and(|cluster| cluster.traffic_of(&export.service) == Traffic::NONE) {
             return RankReason::Drained;
         }
         let local = id == self.caller.cluster;
         if !local {
-            let Some(cluster) = cluster else { return RankReason::UnknownCluster };
+            let Some(cluster) = cluster else {
+                return RankReason::UnknownCluster;
+            };
             if !self.allows(cluster.region.as_ref()) {
-                return RankReason::NotAllowed { region: cluster.region.clone() };
+                return RankReason::NotAllowed {
+                    region: cluster.region.clone(),
+                };
             }
-            if !paths.first().is_some_and(|path| link.is_none_or(|link| link.may_use(path))) {
+            if !paths
+                .first()
+                .is_some_and(|path| link.is_none_or(|link| link.may_use(path)))
+            {
                 return RankReason::NoPath { ready };
             }
             match (link.map(|link| link.recovery), &cluster.lease) {
-                (Some(Recovery::Down { since }), _) => return RankReason::Unreachable { since, ready },
-                (None, Lease::Expired { at }) => return RankReason::LeaseExpired { at: *at, ready },
+                (Some(Recovery::Down { since }), _) => {
+                    return RankReason::Unreachable { since, ready };
+                }
+                (None, Lease::Expired { at }) => {
+                    return RankReason::LeaseExpired { at: *at, ready };
+                }
                 _ => {}
             }
         }
@@ -145,9 +190,10 @@ impl<'a> Evaluator<'a> {
             return RankReason::Recovering { ready };
         }
         match &self.policy.order {
-            Order::Weights(weights) if weights.contains_key(id) => {
-                RankReason::Weighted { weight: weights.get(id).copied().unwrap_or_default(), ready }
-            }
+            Order::Weights(weights) if weights.contains_key(id) => RankReason::Weighted {
+                weight: weights.get(id).copied().unwrap_or_default(),
+                ready,
+            },
             _ if local => RankReason::Local { ready },
             Order::Clusters(clusters) if clusters.contains(id) => {
                 let before = clusters.iter().take_while(|listed| *listed != id).count();
@@ -159,10 +205,14 @@ impl<'a> Evaluator<'a> {
             Order::Latency => RankReason::Nearest { ready },
             Order::Region | Order::Clusters(_) | Order::Weights(_) => {
                 match cluster.and_then(|cluster| cluster.region.as_ref()) {
-                    Some(region) if self.region == Some(region) => {
-                        RankReason::SameRegion { region: region.clone(), ready }
-                    }
-                    region => RankReason::OtherRegion { region: region.cloned(), ready },
+                    Some(region) if self.region == Some(region) => RankReason::SameRegion {
+                        region: region.clone(),
+                        ready,
+                    },
+                    region => RankReason::OtherRegion {
+                        region: region.cloned(),
+                        ready,
+                    },
                 }
             }
         }
@@ -183,12 +233,22 @@ impl Candidate<'_> {
 
     /// The part of its declared capacity that drains leave.
     pub(super) fn capacity(&self) -> Option<Rate> {
-        Some(self.export.total_capacity()?.scale(self.traffic.get().into(), 100))
+        Some(
+            self.export
+                .total_capacity()?
+                .scale(self.traffic.get().into(), 100),
+        )
     }
 
     /// Its offer in panic mode: all exporters are in one tier.
     pub(super) fn offer_in_panic_mode(&self) -> Offer {
-        Offer { tier: 0, weight: None, traffic: self.traffic, last_resort: false, ..self.offer(0) }
+        Offer {
+            tier: 0,
+            weight: None,
+            traffic: self.traffic,
+            last_resort: false,
+            ..self.offer(0)
+        }
     }
 
     /// Its offer in `tier`.
@@ -203,7 +263,11 @@ impl Candidate<'_> {
             total: self.export.total(),
             weight: self.weight,
             // A last resort is used without a ramp-up.
-            traffic: if last_resort { self.traffic } else { self.traffic.min(self.ramp_up) },
+            traffic: if last_resort {
+                self.traffic
+            } else {
+                self.traffic.min(self.ramp_up)
+            },
             last_resort,
             limited: self.limited,
         }
@@ -213,7 +277,8 @@ impl Candidate<'_> {
 /// Assigns tiers, sorted by tier and cluster. Exporters of the same rank share a tier if their round trips are similar;
 /// those without a measurement come last.
 pub(super) fn assign_tiers(mut candidates: Vec<Candidate<'_>>) -> Vec<(u8, Candidate<'_>)> {
-    let micros = |candidate: &Candidate<'_>| candidate.round_trip.map_or(u32::MAX, RoundTrip::micros);
+    let micros =
+        |candidate: &Candidate<'_>| candidate.round_trip.map_or(u32::MAX, RoundTrip::micros);
     candidates.sort_by_key(|candidate| (candidate.reason.rank(), micros(candidate)));
     let mut tier = 0_u8;
     let mut first: Option<((u8, u32), u32)> = None;
@@ -229,11 +294,17 @@ pub(super) fn assign_tiers(mut candidates: Vec<Candidate<'_>>) -> Vec<(u8, Candi
                 | RankReason::Recovering { .. }
         );
         let same_tier = first.is_some_and(|(first_rank, nearest)| {
-            let limit = nearest.saturating_add(nearest / 2).saturating_add(TIER_TOLERANCE);
+            let limit = nearest
+                .saturating_add(nearest / 2)
+                .saturating_add(TIER_TOLERANCE);
             first_rank == rank && (!by_latency || round_trip <= limit)
         });
         if !same_tier {
-            tier = if first.is_some() { tier.saturating_add(1) } else { 0 };
+            tier = if first.is_some() {
+                tier.saturating_add(1)
+            } else {
+                0
+            };
             first = Some((rank, round_trip));
         }
         tiers.push((tier, candidate));

@@ -38,24 +38,45 @@ impl Routing {
         &mut self,
         drains: impl IntoIterator<Item = (&'a ClusterId, &'a DrainScope, &'a Drain)>,
     ) {
-        for (cluster, scope, _) in drains.into_iter().filter(|(_, _, drain)| drain.to == Traffic::NONE) {
+        for (cluster, scope, _) in drains
+            .into_iter()
+            .filter(|(_, _, drain)| drain.to == Traffic::NONE)
+        {
             drain(&mut self.view, cluster, scope);
         }
     }
 
     /// The clients that a full drain would leave without a target, sorted. Call [`Self::complete_drains`] first.
     pub fn stranded_by(&self, cluster: &ClusterId, scope: &DrainScope) -> Vec<Stranded> {
-        let mut after =
-            Self { view: self.view.clone(), inputs: self.inputs.clone(), now: self.now, ..Self::default() };
+        let mut after = Self {
+            view: self.view.clone(),
+            inputs: self.inputs.clone(),
+            now: self.now,
+            ..Self::default()
+        };
         drain(&mut after.view, cluster, scope);
-        let exports = self.view.exports.values().filter_map(|exporters| exporters.get(cluster));
+        let exports = self
+            .view
+            .exports
+            .values()
+            .filter_map(|exporters| exporters.get(cluster));
         let mut stranded = Vec::new();
         for export in exports.filter(|export| scope.affects(export)) {
             let service = &export.service;
             for client in self.view.clusters.values() {
-                let (before, after) = (self.targets(service, client), after.targets(service, client));
-                if before.iter().zip(&after).any(|(before, after)| after < before) {
-                    stranded.push(Stranded { service: service.clone(), client: client.id.clone() });
+                let (before, after) = (
+                    self.targets(service, client),
+                    after.targets(service, client),
+                );
+                if before
+                    .iter()
+                    .zip(&after)
+                    .any(|(before, after)| after < before)
+                {
+                    stranded.push(Stranded {
+                        service: service.clone(),
+                        client: client.id.clone(),
+                    });
                 }
             }
         }
@@ -64,7 +85,9 @@ impl Routing {
 
     /// The best target of `client` for each port of `service`. A headless service has one entry.
     fn targets(&self, service: &ServiceId, client: &Cluster) -> Vec<Target> {
-        let Some(import) = self.import(service, &client.id) else { return Vec::new() };
+        let Some(import) = self.import(service, &client.id) else {
+            return Vec::new();
+        };
         let caller = self.caller(&client.id, &NO_LOADS);
         let target = |exporter: &ClusterId| match self.view.clusters.get(exporter) {
             Some(cluster) if cluster.id == client.id || cluster.lease.is_held() => Target::Reliable,
@@ -77,16 +100,30 @@ impl Routing {
                     && export.ready() > 0
                     && caller.may_call(service, &export.cluster)
             };
-            let best = self.exports(service).filter(is_listed).map(|export| target(&export.cluster)).max();
+            let best = self
+                .exports(service)
+                .filter(is_listed)
+                .map(|export| target(&export.cluster))
+                .max();
             return vec![best.unwrap_or(Target::None)];
         }
         let best = |port: &ImportPort| {
             let ranking = caller.rank_port(service, self.exports(service), port);
-            let usable =
-                ranking.exporters.iter().filter(|it| self.is_usable(service, client, it, port.port.protocol));
-            usable.map(|exporter| target(&exporter.cluster)).max().unwrap_or(Target::None)
+            let usable = ranking
+                .exporters
+                .iter()
+                .filter(|it| self.is_usable(service, client, it, port.port.protocol));
+            usable
+                .map(|exporter| target(&exporter.cluster))
+                .max()
+                .unwrap_or(Target::None)
         };
-        import.ports.iter().filter(|port| port.port.protocol != Protocol::Sctp).map(best).collect()
+        import
+            .ports
+            .iter()
+            .filter(|port| port.port.protocol != Protocol::Sctp)
+            .map(best)
+            .collect()
     }
 
     fn is_usable(
@@ -96,11 +133,16 @@ impl Routing {
         ranked: &RankedExporter,
         protocol: Protocol,
     ) -> bool {
-        let is_cut = matches!(ranked.reason, RankReason::Unreachable { .. } | RankReason::NoPath { .. });
+        let is_cut = matches!(
+            ranked.reason,
+            RankReason::Unreachable { .. } | RankReason::NoPath { .. }
+        );
         if is_cut || ranked.reason.ready_endpoints().is_none() {
             return false;
         }
-        let export = self.exports(service).find(|export| export.cluster == ranked.cluster);
+        let export = self
+            .exports(service)
+            .find(|export| export.cluster == ranked.cluster);
         let Some((export, exporter)) = export.zip(self.view.clusters.get(&ranked.cluster)) else {
             return false;
         };
@@ -109,14 +151,26 @@ impl Routing {
             let is_mtls = protocol == Protocol::Tcp && export.mtls.is_end_to_end();
             return !is_mtls || self.has_valid_identity(export, exporter, protocol);
         }
-        let has_gateway = |cluster: &Cluster| cluster.gateways_for(client).is_some_and(|all| !all.is_empty());
+        let has_gateway = |cluster: &Cluster| {
+            cluster
+                .gateways_for(client)
+                .is_some_and(|all| !all.is_empty())
+        };
         let is_open = |path: &Path| match path {
             Path::Direct => has_gateway(exporter),
-            Path::Reverse => client.gateways_for(exporter).is_some_and(|all| !all.is_empty()),
+            Path::Reverse => client
+                .gateways_for(exporter)
+                .is_some_and(|all| !all.is_empty()),
             Path::Relay(relay) => self.view.clusters.get(relay).is_some_and(has_gateway),
         };
-        let link = self.inputs.get(&client.id).and_then(|inputs| inputs.links.get(&ranked.cluster));
-        let mut working = ranked.paths.iter().filter(|path| link.is_none_or(|link| link.may_use(path)));
+        let link = self
+            .inputs
+            .get(&client.id)
+            .and_then(|inputs| inputs.links.get(&ranked.cluster));
+        let mut working = ranked
+            .paths
+            .iter()
+            .filter(|path| link.is_none_or(|link| link.may_use(path)));
         working.any(is_open) && self.has_valid_identity(export, exporter, protocol)
     }
 
@@ -126,11 +180,17 @@ impl Routing {
             let bundle = self.view.bundles.get(id.trust_domain());
             bundle.is_none_or(|bundle| !bundle.revoked.contains(&Revoked::Identity(id.clone())))
         };
-        let Some(gateway) = SpiffeId::gateway(&exporter.trust_domain) else { return false };
+        let Some(gateway) = SpiffeId::gateway(&exporter.trust_domain) else {
+            return false;
+        };
         match &export.mtls {
-            _ if protocol == Protocol::Udp => export.has_datagrams_from(&gateway) && is_valid(&gateway),
+            _ if protocol == Protocol::Udp => {
+                export.has_datagrams_from(&gateway) && is_valid(&gateway)
+            }
             MtlsMode::Gateway => is_valid(&gateway),
-            MtlsMode::EndToEnd { identities } => identities.is_empty() || identities.iter().any(is_valid),
+            MtlsMode::EndToEnd { identities } => {
+                identities.is_empty() || identities.iter().any(is_valid)
+            }
         }
     }
 }

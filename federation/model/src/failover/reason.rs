@@ -98,7 +98,10 @@ impl RankReason {
             | Self::LeaseExpired { ready, .. }
             | Self::Unreachable { ready, .. }
             | Self::NoPath { ready } => Some(*ready),
-            Self::NotReady { .. } | Self::Drained | Self::NotAllowed { .. } | Self::UnknownCluster => None,
+            Self::NotReady { .. }
+            | Self::Drained
+            | Self::NotAllowed { .. }
+            | Self::UnknownCluster => None,
         }
     }
 
@@ -139,23 +142,41 @@ impl RankReason {
         match self {
             Self::Local { ready } => format!("local, {ready} ready"),
             Self::Weighted { weight, ready } => format!("weight {weight}, {ready} ready"),
-            Self::Listed { place, ready } => format!("position {place} in the policy, {ready} ready"),
+            Self::Listed { place, ready } => {
+                format!("position {place} in the policy, {ready} ready")
+            }
             Self::Nearest { ready } => format!("by latency, {ready} ready"),
             Self::SameRegion { region, ready } => format!("same region {region}, {ready} ready"),
-            Self::OtherRegion { region: Some(region), ready } => format!("region {region}, {ready} ready"),
-            Self::OtherRegion { region: None, ready } => format!("no region set, {ready} ready"),
+            Self::OtherRegion {
+                region: Some(region),
+                ready,
+            } => format!("region {region}, {ready} ready"),
+            Self::OtherRegion {
+                region: None,
+                ready,
+            } => format!("no region set, {ready} ready"),
             Self::Recovering { ready } => format!("recovered, no traffic yet, {ready} ready"),
             Self::LeaseExpired { at, ready } => {
-                format!("lease expired {} ago, {ready} ready at the last heartbeat", age(at))
+                format!(
+                    "lease expired {} ago, {ready} ready at the last heartbeat",
+                    age(at)
+                )
             }
             Self::Unreachable { since, ready } => {
-                format!("gateways unreachable for {}, {ready} ready according to its agent", age(since))
+                format!(
+                    "gateways unreachable for {}, {ready} ready according to its agent",
+                    age(since)
+                )
             }
             Self::NoPath { ready } => format!("no direct path and no allowed relay, {ready} ready"),
             Self::NotReady { total } => format!("none of {total} ready"),
             Self::Drained => "drained".to_owned(),
-            Self::NotAllowed { region: Some(region) } => format!("the policy does not allow region {region}"),
-            Self::NotAllowed { region: None } => "no region set, which the policy requires".to_owned(),
+            Self::NotAllowed {
+                region: Some(region),
+            } => format!("the policy does not allow region {region}"),
+            Self::NotAllowed { region: None } => {
+                "no region set, which the policy requires".to_owned()
+            }
             Self::UnknownCluster => "unknown cluster".to_owned(),
         }
     }

@@ -13,7 +13,10 @@ use crate::ids::{ClusterId, ServiceId, UnixMillis};
 use crate::import::Import;
 use crate::view::FederationView;
 
-static NO_INPUTS: FailoverInputs = FailoverInputs { links: BTreeMap::new(), policies: BTreeMap::new() };
+static NO_INPUTS: FailoverInputs = FailoverInputs {
+    links: BTreeMap::new(),
+    policies: BTreeMap::new(),
+};
 
 /// Everything that the routing of a clusterset depends on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -49,12 +52,15 @@ pub struct ExporterLoad {
 impl ExporterLoad {
     /// `None` without a capacity or without ready endpoints.
     pub fn utilization(&self) -> Option<Utilization> {
-        self.capacity.filter(|capacity| *capacity > Rate::ZERO).map(|it| Utilization::of(self.calls, it))
+        self.capacity
+            .filter(|capacity| *capacity > Rate::ZERO)
+            .map(|it| Utilization::of(self.calls, it))
     }
 
     /// Whether it gets more than its capacity.
     pub fn is_overloaded(&self) -> bool {
-        self.utilization().is_some_and(|utilization| utilization.percent() > Utilization::FULL.percent())
+        self.utilization()
+            .is_some_and(|utilization| utilization.percent() > Utilization::FULL.percent())
     }
 }
 
@@ -69,48 +75,87 @@ impl Routing {
     /// The routing in a scenario. The demand stays the same, also that of a cluster that is down.
     pub fn after(&self, scenario: &Scenario) -> Result<Self, UnknownTarget> {
         let (view, inputs) = scenario.apply(&self.view, &self.inputs)?;
-        Ok(Self { view, inputs, demand: self.demand.clone(), now: self.now })
+        Ok(Self {
+            view,
+            inputs,
+            demand: self.demand.clone(),
+            now: self.now,
+        })
     }
 
     /// One cluster as a client.
     pub fn caller<'a>(&'a self, cluster: &'a ClusterId, loads: &'a ClientLoads) -> Caller<'a> {
         let inputs = self.inputs.get(cluster).map_or(&NO_INPUTS, AsRef::as_ref);
-        Caller { cluster, clusters: &self.view.clusters, inputs, loads, now: self.now }
+        Caller {
+            cluster,
+            clusters: &self.view.clusters,
+            inputs,
+            loads,
+            now: self.now,
+        }
     }
 
     /// What each cluster that sees `service` needs to spill over. Empty unless an exporter declares a capacity.
     pub fn client_loads(&self, service: &ServiceId) -> BTreeMap<ClusterId, ClientLoad> {
-        if self.exports(service).all(|export| export.capacity.is_none()) {
+        if self
+            .exports(service)
+            .all(|export| export.capacity.is_none())
+        {
             return BTreeMap::new();
         }
-        let exporters: Vec<&ClusterId> = self.exports(service).map(|export| &export.cluster).collect();
+        let exporters: Vec<&ClusterId> = self
+            .exports(service)
+            .map(|export| &export.cluster)
+            .collect();
         let mut limits = vec![None; exporters.len()];
         let (mut ids, mut clients) = (Vec::new(), Vec::new());
         for id in self.view.clusters.keys() {
-            let Some(import) = self.import(service, id) else { continue };
-            let Some(port) = import.ports.first() else { continue };
-            let evaluation = self.caller(id, &NO_LOADS).evaluate(service, self.exports(service), port);
+            let Some(import) = self.import(service, id) else {
+                continue;
+            };
+            let Some(port) = import.ports.first() else {
+                continue;
+            };
+            let evaluation =
+                self.caller(id, &NO_LOADS)
+                    .evaluate(service, self.exports(service), port);
             let mut offers = Vec::new();
             for ((_, candidate), offer) in evaluation.candidates.iter().zip(evaluation.offers) {
-                let Ok(index) = exporters.binary_search(&&candidate.export.cluster) else { continue };
+                let Ok(index) = exporters.binary_search(&&candidate.export.cluster) else {
+                    continue;
+                };
                 if let Some(limit) = limits.get_mut(index) {
-                    *limit =
-                        candidate.capacity().map(|capacity| Limit { capacity, room: Utilization::TARGET });
+                    *limit = candidate.capacity().map(|capacity| Limit {
+                        capacity,
+                        room: Utilization::TARGET,
+                    });
                 }
                 offers.push((index, offer));
             }
             ids.push(id);
-            clients.push(Client { demand: self.demand_of(service, id), offers, rules: evaluation.rules });
+            clients.push(Client {
+                demand: self.demand_of(service, id),
+                offers,
+                rules: evaluation.rules,
+            });
         }
         let accepted = allocate(&clients, &limits);
-        let total = |index: usize| accepted.iter().filter_map(|all| all.get(index)).sum::<u64>();
+        let total = |index: usize| {
+            accepted
+                .iter()
+                .filter_map(|all| all.get(index))
+                .sum::<u64>()
+        };
         let totals: Vec<u64> = (0..exporters.len()).map(total).collect();
         let load = |client: &Client, accepted: &[u64]| {
             // A client may use what it has got, and what is still free.
             let room = |(index, _): &(usize, _)| {
                 let capacity = limits.get(*index)?.as_ref()?.capacity;
                 let (own, total) = (*accepted.get(*index)?, *totals.get(*index)?);
-                let free = Utilization::TARGET.apply(capacity).millis().saturating_sub(total);
+                let free = Utilization::TARGET
+                    .apply(capacity)
+                    .millis()
+                    .saturating_sub(total);
                 if own + free == Utilization::TARGET.apply(capacity).millis() {
                     return None;
                 }
@@ -119,9 +164,15 @@ impl Routing {
                     Utilization::of(Rate::from_millis(own + free), capacity),
                 ))
             };
-            ClientLoad { demand: client.demand, room: client.offers.iter().filter_map(room).collect() }
+            ClientLoad {
+                demand: client.demand,
+                room: client.offers.iter().filter_map(room).collect(),
+            }
         };
-        let loads = clients.iter().zip(&accepted).map(|(client, accepted)| load(client, accepted));
+        let loads = clients
+            .iter()
+            .zip(&accepted)
+            .map(|(client, accepted)| load(client, accepted));
         ids.into_iter().cloned().zip(loads).collect()
     }
 
@@ -130,23 +181,38 @@ impl Routing {
     pub fn routes(&self, service: &ServiceId) -> BTreeMap<ClusterId, Vec<RankedExporter>> {
         let mut loads = self.client_loads(service);
         let route = |id: &ClusterId| {
-            let import = self.import(service, id).filter(|import| import.kind != ExportKind::Headless)?;
-            let loads = ClientLoads::from_iter(loads.remove(id).map(|load| (service.clone(), load)));
-            let ranking =
-                self.caller(id, &loads).rank_port(service, self.exports(service), import.ports.first()?);
+            let import = self
+                .import(service, id)
+                .filter(|import| import.kind != ExportKind::Headless)?;
+            let loads =
+                ClientLoads::from_iter(loads.remove(id).map(|load| (service.clone(), load)));
+            let ranking = self.caller(id, &loads).rank_port(
+                service,
+                self.exports(service),
+                import.ports.first()?,
+            );
             // An unreachable exporter has a share as the last resort, but these calls fail.
-            let answers =
-                |it: &RankedExporter| it.share > 0 && !matches!(it.reason, RankReason::Unreachable { .. });
-            Some((id.clone(), ranking.exporters.into_iter().filter(answers).collect()))
+            let answers = |it: &RankedExporter| {
+                it.share > 0 && !matches!(it.reason, RankReason::Unreachable { .. })
+            };
+            Some((
+                id.clone(),
+                ranking.exporters.into_iter().filter(answers).collect(),
+            ))
         };
         self.view.clusters.keys().filter_map(route).collect()
     }
 
     /// The load that the demand puts on the exporters of `service`.
     pub fn load(&self, service: &ServiceId) -> ServiceLoad {
-        let idle = |export: &Export| ExporterLoad { calls: Rate::ZERO, capacity: export.total_capacity() };
-        let mut exporters: BTreeMap<_, _> =
-            self.exports(service).map(|it| (it.cluster.clone(), idle(it))).collect();
+        let idle = |export: &Export| ExporterLoad {
+            calls: Rate::ZERO,
+            capacity: export.total_capacity(),
+        };
+        let mut exporters: BTreeMap<_, _> = self
+            .exports(service)
+            .map(|it| (it.cluster.clone(), idle(it)))
+            .collect();
         let (routes, mut unserved) = (self.routes(service), Rate::ZERO);
         for (client, demand) in self.demand.get(service).into_iter().flatten() {
             let route = routes.get(client).map(Vec::as_slice).unwrap_or_default();
@@ -155,35 +221,59 @@ impl Routing {
             }
             for exporter in route {
                 let load = exporters.entry(exporter.cluster.clone()).or_default();
-                load.calls = [load.calls, demand.scale(exporter.share, TOTAL_SHARE)].into_iter().sum();
+                load.calls = [load.calls, demand.scale(exporter.share, TOTAL_SHARE)]
+                    .into_iter()
+                    .sum();
             }
         }
-        ServiceLoad { exporters, unserved }
+        ServiceLoad {
+            exporters,
+            unserved,
+        }
     }
 
     /// The load of `service` after `exporter` has lost all its endpoints.
     pub fn load_without(&self, service: &ServiceId, exporter: &ClusterId) -> ServiceLoad {
-        let demand = self.demand.get_key_value(service).map(|(id, demand)| (id.clone(), demand.clone()));
+        let demand = self
+            .demand
+            .get_key_value(service)
+            .map(|(id, demand)| (id.clone(), demand.clone()));
         let mut view = self.view.clone();
         if let Some(exporters) = view.exports.get_mut(service) {
             Arc::make_mut(exporters).remove(exporter);
         }
-        Self { view, inputs: self.inputs.clone(), demand: Demand::from_iter(demand), now: self.now }
-            .load(service)
+        Self {
+            view,
+            inputs: self.inputs.clone(),
+            demand: Demand::from_iter(demand),
+            now: self.now,
+        }
+        .load(service)
     }
 
     /// The calls of the clients in `client` to `service`.
     pub fn demand_of(&self, service: &ServiceId, client: &ClusterId) -> Rate {
-        self.demand.get(service).and_then(|clients| clients.get(client)).copied().unwrap_or_default()
+        self.demand
+            .get(service)
+            .and_then(|clients| clients.get(client))
+            .copied()
+            .unwrap_or_default()
     }
 
     /// All exports of `service`, sorted by cluster.
     pub(super) fn exports(&self, service: &ServiceId) -> impl Iterator<Item = &Export> + use<'_> {
-        self.view.exports.get(service).into_iter().flat_map(|exporters| exporters.values().map(AsRef::as_ref))
+        self.view
+            .exports
+            .get(service)
+            .into_iter()
+            .flat_map(|exporters| exporters.values().map(AsRef::as_ref))
     }
 
     /// The exports that `client` may use, merged. Its ports name only these exporters.
     pub(super) fn import(&self, service: &ServiceId, client: &ClusterId) -> Option<Import> {
-        Import::merge(self.exports(service).filter(|export| export.visible_to(client)))
+        Import::merge(
+            self.exports(service)
+                .filter(|export| export.visible_to(client)),
+        )
     }
 }

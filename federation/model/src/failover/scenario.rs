@@ -71,7 +71,11 @@ impl Scenario {
         inputs: &FailoverInputsByCluster,
     ) -> Result<(FederationView, FailoverInputsByCluster), UnknownTarget> {
         let (mut after, mut inputs) = (view.clone(), inputs.clone());
-        let known = |id: &ClusterId| view.clusters.get(id).ok_or_else(|| UnknownTarget::Cluster(id.clone()));
+        let known = |id: &ClusterId| {
+            view.clusters
+                .get(id)
+                .ok_or_else(|| UnknownTarget::Cluster(id.clone()))
+        };
         let mut cuts = Cuts::default();
         for event in &self.0 {
             match event {
@@ -103,38 +107,63 @@ pub fn check_scope(
     cluster: &ClusterId,
     scope: &DrainScope,
 ) -> Result<(), UnknownTarget> {
-    let mut exports = view.exports.values().filter_map(|exporters| exporters.get(cluster));
+    let mut exports = view
+        .exports
+        .values()
+        .filter_map(|exporters| exporters.get(cluster));
     match scope {
         _ if !view.clusters.contains_key(cluster) => Err(UnknownTarget::Cluster(cluster.clone())),
         DrainScope::Cluster => Ok(()),
         _ if exports.any(|export| scope.affects(export)) => Ok(()),
-        DrainScope::Service(service) => Err(UnknownTarget::Export(cluster.clone(), service.clone())),
+        DrainScope::Service(service) => {
+            Err(UnknownTarget::Export(cluster.clone(), service.clone()))
+        }
         DrainScope::Zone(zone) => Err(UnknownTarget::Zone(cluster.clone(), zone.clone())),
     }
 }
 
 /// Changes the catalog as a completed drain does.
 pub(super) fn drain(view: &mut FederationView, id: &ClusterId, scope: &DrainScope) {
-    let Some(cluster) = view.clusters.get_mut(id) else { return };
+    let Some(cluster) = view.clusters.get_mut(id) else {
+        return;
+    };
     match scope {
         DrainScope::Cluster => cluster.traffic = Traffic::NONE,
-        DrainScope::Service(_) => drop(cluster.partial_traffic.insert(scope.clone(), Traffic::NONE)),
+        DrainScope::Service(_) => {
+            drop(cluster.partial_traffic.insert(scope.clone(), Traffic::NONE))
+        }
         DrainScope::Zone(zone) => {
-            let exports = view.exports.values().filter_map(|exporters| exporters.get(id));
-            for mut export in Vec::from_iter(exports.filter(|export| scope.affects(export)).cloned()) {
+            let exports = view
+                .exports
+                .values()
+                .filter_map(|exporters| exporters.get(id));
+            for mut export in
+                Vec::from_iter(exports.filter(|export| scope.affects(export)).cloned())
+            {
                 let localities = Arc::make_mut(&mut export).localities.iter_mut();
-                localities.filter(|it| it.zone.as_ref() == Some(zone)).for_each(|it| it.ready = 0);
+                localities
+                    .filter(|it| it.zone.as_ref() == Some(zone))
+                    .for_each(|it| it.ready = 0);
                 view.upsert(Item::Export(export));
             }
         }
     }
 }
 
-fn set_round_trip(inputs: &mut FailoverInputsByCluster, from: &ClusterId, to: &ClusterId, millis: u32) {
+fn set_round_trip(
+    inputs: &mut FailoverInputsByCluster,
+    from: &ClusterId,
+    to: &ClusterId,
+    millis: u32,
+) {
     let time = RoundTrip::from(millis.saturating_mul(1_000));
     let cluster_inputs = Arc::make_mut(inputs.entry(from.clone()).or_default());
     let link = cluster_inputs.links.entry(to.clone()).or_default();
-    link.round_trip = Some(Percentiles { p50: time, p90: time, p99: time });
+    link.round_trip = Some(Percentiles {
+        p50: time,
+        p90: time,
+        p99: time,
+    });
 }
 
 fn set_ready(
@@ -154,7 +183,9 @@ fn set_ready(
         return Err(UnknownTarget::Export(cluster.clone(), service.clone()));
     }
     for service in services {
-        let Some(exporters) = view.exports.get_mut(&service) else { continue };
+        let Some(exporters) = view.exports.get_mut(&service) else {
+            continue;
+        };
         if let Some(export) = Arc::make_mut(exporters).get_mut(cluster) {
             for locality in &mut Arc::make_mut(export).localities {
                 let ready = u64::from(locality.total) * u64::from(percent) / 100;

@@ -40,7 +40,10 @@ pub(super) struct Rules {
 impl Rules {
     pub(super) fn of(policy: &FailoverPolicy) -> Self {
         let percent = |percent: u8| u64::from(percent.clamp(1, 100));
-        Self { enough: percent(policy.threshold), most: percent(policy.max_share) * WHOLE / 100 }
+        Self {
+            enough: percent(policy.threshold),
+            most: percent(policy.max_share) * WHOLE / 100,
+        }
     }
 }
 
@@ -88,26 +91,38 @@ fn undrained(offers: &[Offer], rules: Rules, level: Traffic) -> Vec<u64> {
     let mut of_tiers = shares.iter_mut();
     for tier in offers.chunk_by(|a, b| a.tier == b.tier) {
         let shares: Vec<&mut u64> = of_tiers.by_ref().take(tier.len()).collect();
-        let counts = |offer: &&Offer| offer.traffic >= level && (!offer.last_resort || left == WHOLE);
-        let ready: u64 = tier.iter().filter(counts).map(|offer| u64::from(offer.ready)).sum();
-        let total: u64 =
-            tier.iter().filter(counts).map(|offer| u64::from(offer.total.max(offer.ready))).sum();
+        let counts =
+            |offer: &&Offer| offer.traffic >= level && (!offer.last_resort || left == WHOLE);
+        let ready: u64 = tier
+            .iter()
+            .filter(counts)
+            .map(|offer| u64::from(offer.ready))
+            .sum();
+        let total: u64 = tier
+            .iter()
+            .filter(counts)
+            .map(|offer| u64::from(offer.total.max(offer.ready)))
+            .sum();
         if ready == 0 {
             continue;
         }
         // Use 128 bits, because exporters report any number of endpoints.
-        let room =
-            u128::from(left) * u128::from(ready) * 100 / (u128::from(total) * u128::from(rules.enough));
+        let room = u128::from(left) * u128::from(ready) * 100
+            / (u128::from(total) * u128::from(rules.enough));
         let room = u64::try_from(room).map_or(left, |room| room.min(left));
-        let takers = shares.into_iter().zip(tier).filter(|(_, offer)| counts(offer)).collect();
+        let takers = shares
+            .into_iter()
+            .zip(tier)
+            .filter(|(_, offer)| counts(offer))
+            .collect();
         left -= divide(room, takers, rules.most);
     }
     // Scale up what the exporters have no room for.
     let taken = WHOLE - left;
     if taken > 0 {
         for share in &mut shares {
-            *share =
-                u64::try_from(u128::from(*share) * u128::from(WHOLE) / u128::from(taken)).unwrap_or(WHOLE);
+            *share = u64::try_from(u128::from(*share) * u128::from(WHOLE) / u128::from(taken))
+                .unwrap_or(WHOLE);
         }
     }
     shares
@@ -122,9 +137,12 @@ fn divide(room: u64, mut takers: Vec<(&mut u64, &Offer)>, most: u64) -> u64 {
         if parts == 0 {
             return room - left;
         }
-        let part = |offer: &Offer| u64::try_from(u128::from(left) * offer.capacity() / parts).unwrap_or(left);
-        let (full, others): (Vec<_>, Vec<_>) =
-            takers.into_iter().partition(|(_, offer)| offer.limited && part(offer) >= most);
+        let part = |offer: &Offer| {
+            u64::try_from(u128::from(left) * offer.capacity() / parts).unwrap_or(left)
+        };
+        let (full, others): (Vec<_>, Vec<_>) = takers
+            .into_iter()
+            .partition(|(_, offer)| offer.limited && part(offer) >= most);
         if full.is_empty() {
             for (share, offer) in others {
                 *share = part(offer);
@@ -166,7 +184,15 @@ mod tests {
     use super::*;
 
     fn offer(tier: u8, ready: u32, total: u32) -> Offer {
-        Offer { tier, ready, total, weight: None, traffic: Traffic::ALL, last_resort: false, limited: false }
+        Offer {
+            tier,
+            ready,
+            total,
+            weight: None,
+            traffic: Traffic::ALL,
+            last_resort: false,
+            limited: false,
+        }
     }
 
     fn default_rules() -> Rules {
@@ -174,13 +200,19 @@ mod tests {
     }
 
     fn drained(traffic: u8, offer: Offer) -> Offer {
-        Offer { traffic: Traffic::percent(traffic), ..offer }
+        Offer {
+            traffic: Traffic::percent(traffic),
+            ..offer
+        }
     }
 
     #[test]
     fn near_exporters_take_all_traffic_while_enough_endpoints_are_ready() {
         let far = offer(1, 5, 5);
-        let last = Offer { last_resort: true, ..offer(2, 5, 5) };
+        let last = Offer {
+            last_resort: true,
+            ..offer(2, 5, 5)
+        };
         for (offers, expected) in [
             (vec![], vec![]),
             (vec![offer(0, 10, 10), far], vec![1000, 0]),
@@ -194,9 +226,15 @@ mod tests {
             (vec![offer(0, 1, 10), offer(1, 1, 10)], vec![538, 462]),
             // Within a tier by ready endpoints, before the next tier is used.
             (vec![offer(0, 2, 2), offer(0, 1, 1)], vec![667, 333]),
-            (vec![offer(0, 9, 10), offer(0, 6, 10), far], vec![600, 400, 0]),
+            (
+                vec![offer(0, 9, 10), offer(0, 6, 10), far],
+                vec![600, 400, 0],
+            ),
             // Nonsensical numbers.
-            (vec![offer(0, u32::MAX, 0), offer(0, u32::MAX, u32::MAX), far], vec![500, 500, 0]),
+            (
+                vec![offer(0, u32::MAX, 0), offer(0, u32::MAX, u32::MAX), far],
+                vec![500, 500, 0],
+            ),
             // A last resort is used only without healthy exporters.
             (vec![offer(0, 1, 10), last], vec![1000, 0]),
             (vec![offer(0, 0, 10), last], vec![0, 1000]),
@@ -212,10 +250,17 @@ mod tests {
             (vec![drained(40, offer(0, 5, 5)), far], vec![400, 600]),
             (vec![drained(0, offer(0, 5, 5)), far], vec![0, 1000]),
             // Its own tier takes over first.
-            (vec![drained(50, offer(0, 5, 5)), offer(0, 5, 5), far], vec![250, 750, 0]),
+            (
+                vec![drained(50, offer(0, 5, 5)), offer(0, 5, 5), far],
+                vec![250, 750, 0],
+            ),
             // The second exporter is drained as well and takes over only in part.
             (
-                vec![drained(20, offer(0, 5, 5)), drained(50, offer(1, 5, 5)), offer(2, 5, 5)],
+                vec![
+                    drained(20, offer(0, 5, 5)),
+                    drained(50, offer(1, 5, 5)),
+                    offer(2, 5, 5),
+                ],
                 vec![200, 300, 500],
             ),
             // No other exporter, until it is fully drained.
@@ -228,39 +273,82 @@ mod tests {
 
     #[test]
     fn policy_limits_threshold_and_share() {
-        let limited = |offer| Offer { limited: true, ..offer };
-        let weighted = |weight, offer| Offer { weight: Some(weight), ..offer };
+        let limited = |offer| Offer {
+            limited: true,
+            ..offer
+        };
+        let weighted = |weight, offer| Offer {
+            weight: Some(weight),
+            ..offer
+        };
         let (here, far) = (offer(0, 5, 10), limited(offer(1, 5, 5)));
         // Threshold, largest share, offers, expected shares.
         for (threshold, max_share, offers, expected) in [
             (50, 100, vec![here, far], vec![1000, 0]),
             (100, 100, vec![here, far], vec![500, 500]),
             // Each takes the largest share, and the next tier the rest.
-            (70, 30, vec![far, limited(offer(2, 5, 5)), offer(3, 5, 5)], vec![300, 300, 400]),
+            (
+                70,
+                30,
+                vec![far, limited(offer(2, 5, 5)), offer(3, 5, 5)],
+                vec![300, 300, 400],
+            ),
             (
                 70,
                 40,
-                vec![limited(offer(0, 9, 9)), limited(offer(0, 1, 1)), offer(1, 1, 1)],
+                vec![
+                    limited(offer(0, 9, 9)),
+                    limited(offer(0, 1, 1)),
+                    offer(1, 1, 1),
+                ],
                 vec![400, 400, 200],
             ),
             // No other exporter.
             (70, 30, vec![far], vec![1000]),
-            (70, 100, vec![weighted(3, offer(0, 1, 1)), weighted(1, offer(0, 90, 90))], vec![750, 250]),
-            (70, 100, vec![weighted(3, offer(0, 0, 1)), weighted(1, offer(0, 9, 9))], vec![0, 1000]),
+            (
+                70,
+                100,
+                vec![weighted(3, offer(0, 1, 1)), weighted(1, offer(0, 90, 90))],
+                vec![750, 250],
+            ),
+            (
+                70,
+                100,
+                vec![weighted(3, offer(0, 0, 1)), weighted(1, offer(0, 9, 9))],
+                vec![0, 1000],
+            ),
         ] {
-            let rules = Rules::of(&FailoverPolicy { threshold, max_share, ..FailoverPolicy::default() });
-            assert_eq!(shares(&offers, rules), expected, "{threshold} {max_share} {offers:?}");
+            let rules = Rules::of(&FailoverPolicy {
+                threshold,
+                max_share,
+                ..FailoverPolicy::default()
+            });
+            assert_eq!(
+                shares(&offers, rules),
+                expected,
+                "{threshold} {max_share} {offers:?}"
+            );
         }
     }
 
     fn offers() -> impl Strategy<Value = Vec<Offer>> {
         let traffic = prop_oneof![2 => Just(100), 1 => 0..=100_u8];
-        let one = (0..4_u8, 0..200_u32, 0..200_u32, traffic, prop::bool::weighted(0.2));
+        let one = (
+            0..4_u8,
+            0..200_u32,
+            0..200_u32,
+            traffic,
+            prop::bool::weighted(0.2),
+        );
         proptest::collection::vec(one, 1..7).prop_map(|raw| {
             let made = |(tier, ready, more, traffic, last_resort)| {
                 let tier = if last_resort { 9 } else { tier };
                 let traffic = Traffic::percent(traffic);
-                Offer { traffic, last_resort, ..offer(tier, ready, ready + more) }
+                Offer {
+                    traffic,
+                    last_resort,
+                    ..offer(tier, ready, ready + more)
+                }
             };
             let mut offers: Vec<Offer> = raw.into_iter().map(made).collect();
             offers.sort_by_key(|offer| offer.tier);

@@ -46,22 +46,35 @@ pub(super) fn spill_over(
     limits: &[Option<Limit>],
 ) -> Option<Vec<u32>> {
     let fits = |(share, limit): (u32, &Option<Limit>)| {
-        limit.is_none_or(|limit| demand.scale(share, TOTAL_SHARE) <= limit.room.apply(limit.capacity))
+        limit.is_none_or(|limit| {
+            demand.scale(share, TOTAL_SHARE) <= limit.room.apply(limit.capacity)
+        })
     };
     if shares(offers, rules).into_iter().zip(limits).all(fits) {
         return None;
     }
-    let client = Client { demand, offers: offers.iter().copied().enumerate().collect(), rules };
+    let client = Client {
+        demand,
+        offers: offers.iter().copied().enumerate().collect(),
+        rules,
+    };
     let accepted = allocate(&[client], limits).pop()?;
-    accepted.iter().any(|amount| *amount > 0).then(|| thousandths(&accepted))
+    accepted
+        .iter()
+        .any(|amount| *amount > 0)
+        .then(|| thousandths(&accepted))
 }
 
 /// The calls per 1,000 seconds that each client sends to each exporter. An exporter without a limit accepts everything.
 pub(super) fn allocate(clients: &[Client], limits: &[Option<Limit>]) -> Vec<Vec<u64>> {
-    let room = |limit: &Option<Limit>| limit.map_or(u64::MAX, |it| it.room.apply(it.capacity).millis());
+    let room =
+        |limit: &Option<Limit>| limit.map_or(u64::MAX, |it| it.room.apply(it.capacity).millis());
     let mut allocation = Allocation {
         free: limits.iter().map(room).collect(),
-        waiting: clients.iter().map(|client| client.demand.millis()).collect(),
+        waiting: clients
+            .iter()
+            .map(|client| client.demand.millis())
+            .collect(),
         accepted: vec![vec![0; limits.len()]; clients.len()],
     };
     let mut level = Utilization::TARGET.0;
@@ -73,7 +86,8 @@ pub(super) fn allocate(clients: &[Client], limits: &[Option<Limit>]) -> Vec<Vec<
         let step = Utilization(level.max(Utilization::FULL.0) / STEP_DIVISOR);
         level += step.0;
         for (free, limit) in allocation.free.iter_mut().zip(limits) {
-            *free = free.saturating_add(limit.map_or(0, |limit| step.apply(limit.capacity).millis()));
+            *free =
+                free.saturating_add(limit.map_or(0, |limit| step.apply(limit.capacity).millis()));
         }
     }
     allocation.accepted
@@ -92,8 +106,11 @@ impl Allocation {
     /// Offers all waiting demand once. Returns whether an exporter has rejected some, which leaves it without room.
     fn place(&mut self, clients: &[Client]) -> bool {
         let mut requests: Vec<Vec<Request>> = vec![Vec::new(); self.free.len()];
-        let waiting =
-            clients.iter().zip(&mut self.waiting).enumerate().filter(|(_, (_, waiting))| **waiting > 0);
+        let waiting = clients
+            .iter()
+            .zip(&mut self.waiting)
+            .enumerate()
+            .filter(|(_, (_, waiting))| **waiting > 0);
         for (index, (client, waiting)) in waiting {
             let demand = *waiting;
             for ((exporter, offer), share) in client.offers.iter().zip(client.shares(&self.free)) {
@@ -101,20 +118,34 @@ impl Allocation {
                     && let Some(requests) = requests.get_mut(*exporter)
                 {
                     let amount = demand * u64::from(share) / u64::from(TOTAL_SHARE);
-                    requests.push(Request { is_remote: offer.limited, amount, client: index });
+                    requests.push(Request {
+                        is_remote: offer.limited,
+                        amount,
+                        client: index,
+                    });
                     *waiting = 0;
                 }
             }
         }
         let mut has_rejected = false;
-        for (exporter, (mut requests, free)) in requests.into_iter().zip(&mut self.free).enumerate() {
+        for (exporter, (mut requests, free)) in requests.into_iter().zip(&mut self.free).enumerate()
+        {
             requests.sort_unstable();
             for (remaining, request) in (1..=requests.len() as u64).rev().zip(requests) {
-                let granted = request.amount.min(if request.is_remote { *free / remaining } else { *free });
+                let granted = request.amount.min(if request.is_remote {
+                    *free / remaining
+                } else {
+                    *free
+                });
                 *free -= granted;
                 has_rejected |= granted < request.amount;
-                let accepted = self.accepted.get_mut(request.client).and_then(|all| all.get_mut(exporter));
-                if let Some((accepted, waiting)) = accepted.zip(self.waiting.get_mut(request.client)) {
+                let accepted = self
+                    .accepted
+                    .get_mut(request.client)
+                    .and_then(|all| all.get_mut(exporter));
+                if let Some((accepted, waiting)) =
+                    accepted.zip(self.waiting.get_mut(request.client))
+                {
                     *accepted += granted;
                     *waiting += request.amount - granted;
                 }
@@ -133,7 +164,11 @@ impl Client {
         let open = |(exporter, offer): &(usize, Offer)| {
             let is_full = free.get(*exporter).is_none_or(|free| *free == 0);
             if is_full || (has_healthy && offer.last_resort) {
-                Offer { ready: 0, total: 0, ..*offer }
+                Offer {
+                    ready: 0,
+                    total: 0,
+                    ..*offer
+                }
             } else {
                 *offer
             }

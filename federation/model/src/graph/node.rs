@@ -66,7 +66,12 @@ impl FromStr for Grouping {
 /// Unique within a graph: `ns/shop`, `svc/shop/web`, `shop/web-v1@east`, `example.com`, `(unknown)@east`.
 impl fmt::Display for Node<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { namespace, name, cluster, kind } = self;
+        let Self {
+            namespace,
+            name,
+            cluster,
+            kind,
+        } = self;
         match kind {
             NodeKind::Namespace => write!(f, "ns/{namespace}")?,
             NodeKind::Service => write!(f, "svc/{namespace}/{name}")?,
@@ -74,7 +79,11 @@ impl fmt::Display for Node<'_> {
             NodeKind::External => f.write_str(name)?,
             NodeKind::Unknown => f.write_str("(unknown)")?,
         }
-        if cluster.is_empty() { Ok(()) } else { write!(f, "@{cluster}") }
+        if cluster.is_empty() {
+            Ok(())
+        } else {
+            write!(f, "@{cluster}")
+        }
     }
 }
 
@@ -82,8 +91,18 @@ impl<'a> Node<'a> {
     fn workload(id: &'a WorkloadId) -> Self {
         let cluster = id.cluster.as_ref().map_or("", ClusterId::as_str);
         match id.name.as_str() {
-            "" => Self { namespace: "", name: "", cluster, kind: NodeKind::Unknown },
-            name => Self { namespace: id.namespace.as_str(), name, cluster, kind: NodeKind::Workload },
+            "" => Self {
+                namespace: "",
+                name: "",
+                cluster,
+                kind: NodeKind::Unknown,
+            },
+            name => Self {
+                namespace: id.namespace.as_str(),
+                name,
+                cluster,
+                kind: NodeKind::Workload,
+            },
         }
     }
 
@@ -91,20 +110,38 @@ impl<'a> Node<'a> {
     fn service(edge: &'a Edge) -> Self {
         let server = Self::workload(&edge.destination);
         match (edge.service(), edge.host.as_str()) {
-            (Some((namespace, name)), _) => Self { namespace, name, kind: NodeKind::Service, ..server },
+            (Some((namespace, name)), _) => Self {
+                namespace,
+                name,
+                kind: NodeKind::Service,
+                ..server
+            },
             (None, "") => server,
-            (None, name) => Self { namespace: "", name, cluster: "", kind: NodeKind::External },
+            (None, name) => Self {
+                namespace: "",
+                name,
+                cluster: "",
+                kind: NodeKind::External,
+            },
         }
     }
 
     fn in_all_clusters(self) -> Self {
-        Self { cluster: "", ..self }
+        Self {
+            cluster: "",
+            ..self
+        }
     }
 
     fn to_namespace(self) -> Self {
         match self.namespace {
             "" => self.in_all_clusters(),
-            namespace => Self { namespace, name: "", cluster: "", kind: NodeKind::Namespace },
+            namespace => Self {
+                namespace,
+                name: "",
+                cluster: "",
+                kind: NodeKind::Namespace,
+            },
         }
     }
 }
@@ -116,9 +153,15 @@ pub(super) struct Grouper<'a> {
 }
 
 impl<'a> Grouper<'a> {
-    pub(super) fn new(grouping: Grouping, edges: impl Iterator<Item = (&'a Edge, &'a TrafficStats)>) -> Self {
+    pub(super) fn new(
+        grouping: Grouping,
+        edges: impl Iterator<Item = (&'a Edge, &'a TrafficStats)>,
+    ) -> Self {
         if grouping != Grouping::Service {
-            return Self { grouping, services: BTreeMap::new() };
+            return Self {
+                grouping,
+                services: BTreeMap::new(),
+            };
         }
         let mut calls: BTreeMap<(Node<'a>, Node<'a>), u64> = BTreeMap::new();
         for (edge, stats) in edges {
@@ -138,11 +181,17 @@ impl<'a> Grouper<'a> {
 
     /// The nodes of the client and of the server.
     pub(super) fn ends(&self, edge: &'a Edge) -> (Node<'a>, Node<'a>) {
-        let (client, server) = (Node::workload(&edge.source), Node::workload(&edge.destination));
+        let (client, server) = (
+            Node::workload(&edge.source),
+            Node::workload(&edge.destination),
+        );
         match self.grouping {
             Grouping::Workload if server.kind == NodeKind::Workload => (client, server),
             Grouping::Workload => (client, Node::service(edge)),
-            Grouping::Service => (self.to_service(client), self.to_service(Node::service(edge))),
+            Grouping::Service => (
+                self.to_service(client),
+                self.to_service(Node::service(edge)),
+            ),
             Grouping::Namespace => (client.to_namespace(), Node::service(edge).to_namespace()),
         }
     }

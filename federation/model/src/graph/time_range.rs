@@ -11,13 +11,25 @@ pub struct TimeRange {
 
 impl TimeRange {
     /// The range of all live figures.
-    pub const MINUTE: Self = Self { seconds: 60, name: "1m" };
+    pub const MINUTE: Self = Self {
+        seconds: 60,
+        name: "1m",
+    };
     /// All ranges, the shortest first.
     pub const ALL: [Self; 4] = [
         Self::MINUTE,
-        Self { seconds: 900, name: "15m" },
-        Self { seconds: 3_600, name: "1h" },
-        Self { seconds: 86_400, name: "24h" },
+        Self {
+            seconds: 900,
+            name: "15m",
+        },
+        Self {
+            seconds: 3_600,
+            name: "1h",
+        },
+        Self {
+            seconds: 86_400,
+            name: "24h",
+        },
     ];
 
     /// Its length.
@@ -34,6 +46,9 @@ impl TimeRange {
 impl FromStr for TimeRange {
     type Err = &'static str;
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL.into_iter().find(|range| range.name == text).ok_or("expected 1m, 15m, 1h or 24h")
+        Self::ALL
+            .into_iter()
+            .find(|range| range.name == text)
+            .ok_or("expected 1m, 15m, 1h or 24h")
     }
 }

@@ -74,26 +74,43 @@ impl ClustersetCalls {
         let exports: Vec<&Export> = exports.into_iter().collect();
         let callers: Vec<CallerView<'_>> = signals
             .iter()
-            .map(|(cluster, own)| CallerView { cluster, clusters, signals, own, now })
+            .map(|(cluster, own)| CallerView {
+                cluster,
+                clusters,
+                signals,
+                own,
+                now,
+            })
             .collect();
         let mut calls = Self::default();
-        let exporters: BTreeSet<&ClusterId> = exports.iter().map(|export| &export.cluster).collect();
-        let is_untroubled: Vec<bool> =
-            callers.iter().map(|caller| caller.is_untroubled(&exporters)).collect();
+        let exporters: BTreeSet<&ClusterId> =
+            exports.iter().map(|export| &export.cluster).collect();
+        let is_untroubled: Vec<bool> = callers
+            .iter()
+            .map(|caller| caller.is_untroubled(&exporters))
+            .collect();
         for exports in exports.chunk_by(|a, b| a.service == b.service) {
-            let Some(service) = exports.first().map(|export| &export.service) else { continue };
+            let Some(service) = exports.first().map(|export| &export.service) else {
+                continue;
+            };
             // Almost all calls are healthy, and this check of the exports covers all callers.
-            let are_sound =
-                callers.first().is_some_and(|any| exports.iter().all(|export| any.is_sound(export)));
+            let are_sound = callers
+                .first()
+                .is_some_and(|any| exports.iter().all(|export| any.is_sound(export)));
             let mut worst = None::<HealthState>;
             for (caller, is_untroubled) in callers.iter().zip(&is_untroubled) {
-                let visible = exports.iter().copied().filter(|export| export.visible_to(caller.cluster));
+                let visible = exports
+                    .iter()
+                    .copied()
+                    .filter(|export| export.visible_to(caller.cluster));
                 if are_sound && *is_untroubled {
                     worst = worst.into_iter().chain([HealthState::Healthy]).min();
                     calls.total += usize::from(visible.take(1).count() > 0);
                     continue;
                 }
-                let Some(health) = caller.health(service, visible) else { continue };
+                let Some(health) = caller.health(service, visible) else {
+                    continue;
+                };
                 calls.total += 1;
                 // A caller without measurements says nothing about the service.
                 let known = Some(health.state).filter(|state| *state != HealthState::Unknown);
@@ -118,7 +135,10 @@ impl ClustersetCalls {
 
     /// The worst state of a service for any caller. Unknown only if it is unknown for all callers.
     pub fn worst(&self, service: &ServiceId) -> HealthState {
-        self.worst.get(service).copied().unwrap_or(HealthState::Healthy)
+        self.worst
+            .get(service)
+            .copied()
+            .unwrap_or(HealthState::Healthy)
     }
 
     /// The problems, worst first. `started` contains the start of each known problem; new ones start at `now` unless
@@ -134,12 +154,19 @@ impl ClustersetCalls {
         for (service, callers) in &self.unhealthy {
             for (caller, health) in callers {
                 let Some(cause) = health.cause else { continue };
-                if matches!(cause, Cause::ExporterDisconnected | Cause::CallerDisconnected) {
+                if matches!(
+                    cause,
+                    Cause::ExporterDisconnected | Cause::CallerDisconnected
+                ) {
                     continue;
                 }
                 let measured = matches!(cause, Cause::ConnectionsFail | Cause::RequestsFail);
                 let service_key = measured.then(|| service.clone());
-                let key = CallProblemKey { cause, clusters: health.clusters.clone(), service: service_key };
+                let key = CallProblemKey {
+                    cause,
+                    clusters: health.clusters.clone(),
+                    service: service_key,
+                };
                 let group = groups.entry(key).or_default();
                 group.callers.insert(caller);
                 let state = group.services.entry(service).or_insert(health.state);
@@ -150,7 +177,10 @@ impl ClustersetCalls {
         let mut problems: Vec<_> = groups
             .into_iter()
             .map(|(key, group)| {
-                let since = group.since.or_else(|| started.get(&key).copied()).unwrap_or(now);
+                let since = group
+                    .since
+                    .or_else(|| started.get(&key).copied())
+                    .unwrap_or(now);
                 let problem = group.into_problem(&key, since);
                 (key, problem)
             })
@@ -165,21 +195,40 @@ impl CallProblem {
     pub(super) fn worst_caller(&self) -> Option<&ClusterId> {
         let has_no_gateway =
             |caller: &&ClusterId| self.cause == Cause::NoGateway && self.clusters.contains(caller);
-        self.callers.iter().find(has_no_gateway).or_else(|| self.callers.first())
+        self.callers
+            .iter()
+            .find(has_no_gateway)
+            .or_else(|| self.callers.first())
     }
 }
 
 impl Group<'_> {
     fn into_problem(self, key: &CallProblemKey, since: UnixMillis) -> CallProblem {
-        let state = self.services.values().copied().min().unwrap_or(HealthState::Degraded);
+        let state = self
+            .services
+            .values()
+            .copied()
+            .min()
+            .unwrap_or(HealthState::Degraded);
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-        let worst = || self.services.iter().filter(|(_, of_service)| **of_service == state);
-        let down = if state == HealthState::Down { worst().count() } else { 0 };
+        let worst = || {
+            self.services
+                .iter()
+                .filter(|(_, of_service)| **of_service == state)
+        };
+        let down = if state == HealthState::Down {
+            worst().count()
+        } else {
+            0
+        };
         CallProblem {
             state,
             cause: key.cause,
             clusters: key.clusters.clone(),
-            services: worst().take(MAX_NAMED).map(|(service, _)| (*service).clone()).collect(),
+            services: worst()
+                .take(MAX_NAMED)
+                .map(|(service, _)| (*service).clone())
+                .collect(),
             down: count(down),
             degraded: count(self.services.len() - down),
             callers: self.callers.into_iter().cloned().collect(),
@@ -190,7 +239,13 @@ impl Group<'_> {
 
 /// `a`, `a and b`, `a, b and 7 others`.
 fn names<T: fmt::Display>(named: &[T], all: usize) -> String {
-    let listed = |names: &[T]| names.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let listed = |names: &[T]| {
+        names
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     match (named, all) {
         ([], _) => "none".to_owned(),
         ([only], 1) => only.to_string(),
@@ -198,7 +253,11 @@ fn names<T: fmt::Display>(named: &[T], all: usize) -> String {
         ([first, second, third], 3) => format!("{first}, {second} and {third}"),
         _ => {
             let shown = named.get(..2).unwrap_or(named);
-            format!("{} and {} others", listed(shown), all.saturating_sub(shown.len()))
+            format!(
+                "{} and {} others",
+                listed(shown),
+                all.saturating_sub(shown.len())
+            )
         }
     }
 }
@@ -212,13 +271,24 @@ impl fmt::Display for CallProblem {
         let [clusters, callers] =
             [&self.clusters, &self.callers].map(|clusters| names(clusters, clusters.len()));
         let have = if count == 1 { "has" } else { "have" };
-        let effect = if down { "traffic fails" } else { "other clusters answer" };
+        let effect = if down {
+            "traffic fails"
+        } else {
+            "other clusters answer"
+        };
         match self.cause {
             Cause::NoGateway => {
-                let clusters_have = if self.clusters.len() > 1 { "have" } else { "has" };
+                let clusters_have = if self.clusters.len() > 1 {
+                    "have"
+                } else {
+                    "has"
+                };
                 let are = if count == 1 { "is" } else { "are" };
                 let state = if down { "unreachable" } else { "degraded" };
-                write!(f, "{clusters} {clusters_have} no running east-west gateway: {services} {are} {state}")
+                write!(
+                    f,
+                    "{clusters} {clusters_have} no running east-west gateway: {services} {are} {state}"
+                )
             }
             Cause::GatewaysUnreachable => {
                 write!(
@@ -251,16 +321,29 @@ impl fmt::Display for CallProblem {
             ),
             Cause::ConnectionsFail if !self.clusters.is_empty() => {
                 let effect = if down { "" } else { ": other clusters answer" };
-                write!(f, "connections from {callers} to {services} in {clusters} fail{effect}")
+                write!(
+                    f,
+                    "connections from {callers} to {services} in {clusters} fail{effect}"
+                )
             }
-            Cause::ConnectionsFail if down => write!(f, "connections from {callers} to {services} fail"),
-            Cause::ConnectionsFail => write!(f, "some connections from {callers} to {services} fail"),
+            Cause::ConnectionsFail if down => {
+                write!(f, "connections from {callers} to {services} fail")
+            }
+            Cause::ConnectionsFail => {
+                write!(f, "some connections from {callers} to {services} fail")
+            }
             Cause::RequestsFail if down => write!(f, "requests from {callers} to {services} fail"),
             Cause::RequestsFail => write!(f, "some requests from {callers} to {services} fail"),
             Cause::NoReadyEndpoints => {
-                write!(f, "{services} {have} no ready endpoints in {clusters}: {effect}")
+                write!(
+                    f,
+                    "{services} {have} no ready endpoints in {clusters}: {effect}"
+                )
             }
-            Cause::Drained => write!(f, "all clusters that export {services} are drained: {effect}"),
+            Cause::Drained => write!(
+                f,
+                "all clusters that export {services} are drained: {effect}"
+            ),
             Cause::NotAllowed => {
                 write!(
                     f,
@@ -268,12 +351,18 @@ impl fmt::Display for CallProblem {
                 )
             }
             Cause::FewReadyEndpoints => {
-                write!(f, "{services} {have} too few ready endpoints in {clusters}: other clusters take over")
+                write!(
+                    f,
+                    "{services} {have} too few ready endpoints in {clusters}: other clusters take over"
+                )
             }
             Cause::ExporterDisconnected => write!(f, "the agent of {clusters} is disconnected"),
             Cause::CallerDisconnected => write!(f, "the agent of {callers} is disconnected"),
             Cause::Other => {
-                write!(f, "traffic from {callers} to {services} is not healthy; a newer release explains why")
+                write!(
+                    f,
+                    "traffic from {callers} to {services} is not healthy; a newer release explains why"
+                )
             }
         }
     }

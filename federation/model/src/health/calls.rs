@@ -131,7 +131,10 @@ impl Cause {
 
     /// The cause with this name.
     pub fn from_code(code: &str) -> Self {
-        Self::ALL.into_iter().find(|cause| cause.code() == code).unwrap_or(Self::Other)
+        Self::ALL
+            .into_iter()
+            .find(|cause| cause.code() == code)
+            .unwrap_or(Self::Other)
     }
 }
 
@@ -183,21 +186,33 @@ impl fmt::Display for CallHealth {
                 write!(f, "the east-west gateways of {clusters} do not respond")
             }
             Some(Cause::CallerOutdated) => {
-                write!(f, "the release of the client cluster cannot reach {clusters} (no inbound address)")
+                write!(
+                    f,
+                    "the release of the client cluster cannot reach {clusters} (no inbound address)"
+                )
             }
             Some(Cause::NoRelay) => write!(f, "no relay leads to {clusters} (no inbound address)"),
             Some(Cause::NoInternalPort) => {
-                write!(f, "no internal port and no relay leads to {clusters} (no inbound address)")
+                write!(
+                    f,
+                    "no internal port and no relay leads to {clusters} (no inbound address)"
+                )
             }
-            Some(Cause::RelayNotAllowed) => write!(f, "the failover policy allows no relay to {clusters}"),
+            Some(Cause::RelayNotAllowed) => {
+                write!(f, "the failover policy allows no relay to {clusters}")
+            }
             Some(Cause::DirectLinkCut) => write!(f, "the direct link to {clusters} is cut"),
-            Some(Cause::ConnectionsFail) if self.clusters.is_empty() => f.write_str("connections fail"),
+            Some(Cause::ConnectionsFail) if self.clusters.is_empty() => {
+                f.write_str("connections fail")
+            }
             Some(Cause::ConnectionsFail) => write!(f, "connections to {clusters} fail"),
             Some(Cause::RequestsFail) => f.write_str("requests fail"),
             Some(Cause::NoReadyEndpoints) => write!(f, "no endpoint in {clusters} is ready"),
             Some(Cause::Drained) => write!(f, "drained: {clusters}"),
             Some(Cause::NotAllowed) => write!(f, "the failover policy does not allow {clusters}"),
-            Some(Cause::FewReadyEndpoints) => write!(f, "too few endpoints in {clusters} are ready"),
+            Some(Cause::FewReadyEndpoints) => {
+                write!(f, "too few endpoints in {clusters} are ready")
+            }
             Some(Cause::ExporterDisconnected | Cause::CallerDisconnected) => {
                 write!(f, "the agent of {clusters} is disconnected")
             }
@@ -207,21 +222,46 @@ impl fmt::Display for CallHealth {
 }
 
 impl CallHealth {
-    const HEALTHY: Self =
-        Self { state: HealthState::Healthy, cause: None, clusters: Vec::new(), since: None };
+    const HEALTHY: Self = Self {
+        state: HealthState::Healthy,
+        cause: None,
+        clusters: Vec::new(),
+        since: None,
+    };
 
-    fn new(state: HealthState, cause: Cause, clusters: Vec<ClusterId>, since: Option<UnixMillis>) -> Self {
-        Self { state, cause: Some(cause), clusters, since }
+    fn new(
+        state: HealthState,
+        cause: Cause,
+        clusters: Vec<ClusterId>,
+        since: Option<UnixMillis>,
+    ) -> Self {
+        Self {
+            state,
+            cause: Some(cause),
+            clusters,
+            since,
+        }
     }
 
     /// The first cause, with all clusters that it applies to. `obstacles` must not be empty.
     fn from_obstacles(state: HealthState, obstacles: &[Obstacle<'_>]) -> Self {
-        let Some(cause) = obstacles.iter().map(|obstacle| obstacle.cause).min() else { return Self::HEALTHY };
+        let Some(cause) = obstacles.iter().map(|obstacle| obstacle.cause).min() else {
+            return Self::HEALTHY;
+        };
         let same = || obstacles.iter().filter(|obstacle| obstacle.cause == cause);
         let since = same().filter_map(|obstacle| obstacle.since);
         // Calls fail since the last cluster became unusable, and are degraded since the first one did.
-        let since = if state == HealthState::Down { since.max() } else { since.min() };
-        Self::new(state, cause, same().map(|obstacle| obstacle.cluster.clone()).collect(), since)
+        let since = if state == HealthState::Down {
+            since.max()
+        } else {
+            since.min()
+        };
+        Self::new(
+            state,
+            cause,
+            same().map(|obstacle| obstacle.cluster.clone()).collect(),
+            since,
+        )
     }
 }
 
@@ -266,10 +306,24 @@ impl CallerView<'_> {
         }
         if self.own.gateways_stopped {
             // Only clients with an Envoy need no gateway, and nothing measures the failures of the others.
-            return Some(CallHealth::new(HealthState::Down, Cause::NoGateway, own(), None));
+            return Some(CallHealth::new(
+                HealthState::Down,
+                Cause::NoGateway,
+                own(),
+                None,
+            ));
         }
-        if let Some((cause, most)) = self.own.failing_calls.get(service).and_then(|calls| calls.failure()) {
-            let state = if most { HealthState::Down } else { HealthState::Degraded };
+        if let Some((cause, most)) = self
+            .own
+            .failing_calls
+            .get(service)
+            .and_then(|calls| calls.failure())
+        {
+            let state = if most {
+                HealthState::Down
+            } else {
+                HealthState::Degraded
+            };
             return Some(CallHealth::new(state, cause, Vec::new(), None));
         }
         // Operators drain clusters and restrict regions on purpose.
@@ -288,8 +342,14 @@ impl CallerView<'_> {
             && own.failing_calls.is_empty()
             && own.failing_targets.is_empty()
             && !own.inputs.links.values().any(is_down)
-            && own.inputs.policies.values().all(|policy| policy.allowed_regions.is_none())
-            && exporters.iter().all(|exporter| self.path_problem(exporter, None).is_none())
+            && own
+                .inputs
+                .policies
+                .values()
+                .all(|policy| policy.allowed_regions.is_none())
+            && exporters
+                .iter()
+                .all(|exporter| self.path_problem(exporter, None).is_none())
     }
 
     /// Whether nothing is wrong with an export, for any calling cluster.
@@ -309,7 +369,13 @@ impl CallerView<'_> {
         export: &'e Export,
         path_problem: Option<Cause>,
     ) -> Option<Obstacle<'e>> {
-        let obstacle = |cause, since| Some(Obstacle { cause, cluster: &export.cluster, since });
+        let obstacle = |cause, since| {
+            Some(Obstacle {
+                cause,
+                cluster: &export.cluster,
+                since,
+            })
+        };
         if export.ready() == 0 {
             let since = match export.recovery {
                 Recovery::Down { since } => Some(since),
@@ -322,7 +388,11 @@ impl CallerView<'_> {
             return obstacle(Cause::Drained, None);
         }
         let failing = || {
-            let since = self.own.failing_targets.get(service)?.get(&export.cluster)?;
+            let since = self
+                .own
+                .failing_targets
+                .get(service)?
+                .get(&export.cluster)?;
             obstacle(Cause::ConnectionsFail, Some(*since))
         };
         if export.cluster == *self.cluster {
@@ -339,7 +409,11 @@ impl CallerView<'_> {
         if !inputs.policies.is_empty() && !caller.may_call(service, &export.cluster) {
             return obstacle(Cause::NotAllowed, None);
         }
-        if self.signals.get(&export.cluster).is_some_and(|signals| signals.gateways_stopped) {
+        if self
+            .signals
+            .get(&export.cluster)
+            .is_some_and(|signals| signals.gateways_stopped)
+        {
             return obstacle(Cause::NoGateway, None);
         }
         if let Some(cause) = path_problem.filter(|cause| *cause != Cause::DirectLinkCut) {
@@ -353,7 +427,13 @@ impl CallerView<'_> {
 
     /// Why an export that can be reached is not healthy.
     fn weakness<'e>(&self, export: &'e Export) -> Option<Obstacle<'e>> {
-        let obstacle = |cause, since| Some(Obstacle { cause, cluster: &export.cluster, since });
+        let obstacle = |cause, since| {
+            Some(Obstacle {
+                cause,
+                cluster: &export.cluster,
+                since,
+            })
+        };
         if u64::from(export.ready()) * 100 < u64::from(export.total()) * MIN_READY_PERCENT {
             return obstacle(Cause::FewReadyEndpoints, None);
         }

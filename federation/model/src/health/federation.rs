@@ -119,16 +119,25 @@ impl FederationHealth {
     /// All problems, worst first.
     pub fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
-        let is_unreachable = |server: &&ServerHealth| matches!(server.answer, ServerAnswer::Unreachable(_));
+        let is_unreachable =
+            |server: &&ServerHealth| matches!(server.answer, ServerAnswer::Unreachable(_));
         let unreachable = self.servers.iter().filter(is_unreachable).count();
         let voters = self.servers.iter().filter(|server| server.votes).count();
         let is_stalled = |server: &ServerHealth| self.stalled_servers.contains(&server.id);
         let is_available = |server: &&ServerHealth| !is_unreachable(server) && !is_stalled(server);
-        let reachable = self.servers.iter().filter(|server| server.votes).filter(is_available).count();
+        let reachable = self
+            .servers
+            .iter()
+            .filter(|server| server.votes)
+            .filter(is_available)
+            .count();
         match self.quorum_millis {
             // The server has just started, and knows no members yet.
             _ if voters == 0 => {}
-            _ if !self.has_leader => problems.push(Problem::NoLeader { voters, unreachable }),
+            _ if !self.has_leader => problems.push(Problem::NoLeader {
+                voters,
+                unreachable,
+            }),
             Some(millis) if millis > QUORUM_MILLIS => problems.push(Problem::NoQuorum { millis }),
             // A single server has no fault tolerance by design.
             _ if voters > 1 && reachable <= voters / 2 + 1 && reachable < voters => {
@@ -137,34 +146,61 @@ impl FederationHealth {
             _ => {}
         }
         let up = |server: &ServerHealth| match &server.answer {
-            ServerAnswer::Up { revision, version, .. } => Some((*revision, version.clone())),
+            ServerAnswer::Up {
+                revision, version, ..
+            } => Some((*revision, version.clone())),
             ServerAnswer::Unreachable(_) | ServerAnswer::NotQueried => None,
         };
-        let newest = self.servers.iter().filter_map(up).map(|(revision, _)| revision).max().unwrap_or(0);
+        let newest = self
+            .servers
+            .iter()
+            .filter_map(up)
+            .map(|(revision, _)| revision)
+            .max()
+            .unwrap_or(0);
         for server in &self.servers {
-            if matches!(server.answer, ServerAnswer::Up { disk_full: true, .. }) {
+            if matches!(
+                server.answer,
+                ServerAnswer::Up {
+                    disk_full: true,
+                    ..
+                }
+            ) {
                 problems.push(Problem::DiskFull { server: server.id });
             }
             match &server.answer {
                 ServerAnswer::Unreachable(reason) => {
-                    problems.push(Problem::ServerUnreachable { server: server.id, reason: reason.clone() });
+                    problems.push(Problem::ServerUnreachable {
+                        server: server.id,
+                        reason: reason.clone(),
+                    });
                 }
                 // A full disk is the more exact cause.
-                ServerAnswer::Up { disk_full: false, .. } if is_stalled(server) => {
+                ServerAnswer::Up {
+                    disk_full: false, ..
+                } if is_stalled(server) => {
                     problems.push(Problem::ServerStalled { server: server.id });
                 }
                 ServerAnswer::Up { revision, .. } if newest.saturating_sub(*revision) > MAX_LAG => {
                     let entries = newest.saturating_sub(*revision);
-                    problems.push(Problem::ServerLagging { server: server.id, entries });
+                    problems.push(Problem::ServerLagging {
+                        server: server.id,
+                        entries,
+                    });
                 }
                 ServerAnswer::Up { .. } | ServerAnswer::NotQueried => {}
             }
         }
-        problems.extend(self.expired.iter().cloned().map(|expired| Problem::ClusterExpired {
-            cluster: expired.cluster,
-            millis: expired.millis,
-            exports: expired.exports,
-        }));
+        problems.extend(
+            self.expired
+                .iter()
+                .cloned()
+                .map(|expired| Problem::ClusterExpired {
+                    cluster: expired.cluster,
+                    millis: expired.millis,
+                    exports: expired.exports,
+                }),
+        );
         // Servers without a quorum refuse the agents.
         let is_consequence = problems
             .iter()
@@ -176,31 +212,69 @@ impl FederationHealth {
         }
         problems.extend(self.calls.iter().cloned().map(Problem::Calls));
         for proxies in self.proxies.iter().cloned() {
-            let ProxyProblems { cluster, pods_without_sidecar, policies, rejecting, error, failures } =
-                proxies;
+            let ProxyProblems {
+                cluster,
+                pods_without_sidecar,
+                policies,
+                rejecting,
+                error,
+                failures,
+            } = proxies;
             for (kind, causes) in failures {
-                problems.push(Problem::Local(LocalFailure { kind, cluster: cluster.clone(), causes }));
+                problems.push(Problem::Local(LocalFailure {
+                    kind,
+                    cluster: cluster.clone(),
+                    causes,
+                }));
             }
             if !policies.is_empty() {
-                problems.push(Problem::PolicyNotEnforced { cluster: cluster.clone(), policies });
+                problems.push(Problem::PolicyNotEnforced {
+                    cluster: cluster.clone(),
+                    policies,
+                });
             }
             if !pods_without_sidecar.is_empty() {
                 let cluster = cluster.clone();
-                problems.push(Problem::PodsWithoutSidecar { cluster, pods: pods_without_sidecar });
+                problems.push(Problem::PodsWithoutSidecar {
+                    cluster,
+                    pods: pods_without_sidecar,
+                });
             }
             if !rejecting.is_empty() {
-                problems.push(Problem::ConfigurationRejected { cluster, proxies: rejecting, error });
+                problems.push(Problem::ConfigurationRejected {
+                    cluster,
+                    proxies: rejecting,
+                    error,
+                });
             }
         }
         if self.conflicts > 0 {
-            problems.push(Problem::ConflictingExports { services: self.conflicts });
+            problems.push(Problem::ConflictingExports {
+                services: self.conflicts,
+            });
         }
-        problems.extend(self.shared_cas.iter().cloned().map(|clusters| Problem::SharedCa { clusters }));
-        problems.extend(self.refused_agents.iter().cloned().map(Problem::AgentRefused));
+        problems.extend(
+            self.shared_cas
+                .iter()
+                .cloned()
+                .map(|clusters| Problem::SharedCa { clusters }),
+        );
+        problems.extend(
+            self.refused_agents
+                .iter()
+                .cloned()
+                .map(Problem::AgentRefused),
+        );
         let certificates = self.expiring_certificates.iter().cloned();
-        problems.extend(certificates.map(|(what, seconds)| Problem::CertificateExpiring { what, seconds }));
-        let mut versions: Vec<String> =
-            self.servers.iter().filter_map(up).map(|(_, version)| version).collect();
+        problems.extend(
+            certificates.map(|(what, seconds)| Problem::CertificateExpiring { what, seconds }),
+        );
+        let mut versions: Vec<String> = self
+            .servers
+            .iter()
+            .filter_map(up)
+            .map(|(_, version)| version)
+            .collect();
         versions.sort();
         versions.dedup();
         if versions.len() > 1 {
@@ -221,12 +295,17 @@ mod tests {
             cluster: "east".to_owned(),
             policies: Vec::new(),
             failures: LocalFailures::new(),
-            pods_without_sidecar: ["a", "b", "c", "d", "e"].map(|name| format!("shop/{name}")).into(),
+            pods_without_sidecar: ["a", "b", "c", "d", "e"]
+                .map(|name| format!("shop/{name}"))
+                .into(),
             rejecting: vec!["shop/f".to_owned()],
             error: "lds: invalid".to_owned(),
         };
-        let health =
-            FederationHealth { has_leader: true, proxies: vec![proxies], ..FederationHealth::default() };
+        let health = FederationHealth {
+            has_leader: true,
+            proxies: vec![proxies],
+            ..FederationHealth::default()
+        };
         let texts: Vec<String> = health.problems().iter().map(ToString::to_string).collect();
         assert_eq!(
             texts,
@@ -239,8 +318,18 @@ mod tests {
 
     #[test]
     fn server_that_acknowledges_no_entries_adds_no_fault_tolerance() {
-        let up = ServerAnswer::Up { revision: 9, version: "1".to_owned(), disk_full: false };
-        let servers = (1..=3).map(|id| ServerHealth { id, votes: true, answer: up.clone() }).collect();
+        let up = ServerAnswer::Up {
+            revision: 9,
+            version: "1".to_owned(),
+            disk_full: false,
+        };
+        let servers = (1..=3)
+            .map(|id| ServerHealth {
+                id,
+                votes: true,
+                answer: up.clone(),
+            })
+            .collect();
         let health = FederationHealth {
             has_leader: true,
             servers,
@@ -249,26 +338,53 @@ mod tests {
         };
         assert_eq!(
             health.problems(),
-            [Problem::NoFaultTolerance { voters: 3, reachable: 2 }, Problem::ServerStalled { server: 3 }]
+            [
+                Problem::NoFaultTolerance {
+                    voters: 3,
+                    reachable: 2
+                },
+                Problem::ServerStalled { server: 3 }
+            ]
         );
     }
 
     #[test]
     fn unreachable_servers_are_problems_and_unqueried_ones_are_not() {
-        let up = ServerAnswer::Up { revision: 9, version: "1".to_owned(), disk_full: false };
+        let up = ServerAnswer::Up {
+            revision: 9,
+            version: "1".to_owned(),
+            disk_full: false,
+        };
         let unreachable = ServerAnswer::Unreachable("refused".to_owned());
         let problems = |answers: [&ServerAnswer; 3]| {
-            let server =
-                |(id, answer): (u64, &ServerAnswer)| ServerHealth { id, votes: true, answer: answer.clone() };
+            let server = |(id, answer): (u64, &ServerAnswer)| ServerHealth {
+                id,
+                votes: true,
+                answer: answer.clone(),
+            };
             let servers = (1..).zip(answers).map(server).collect();
-            FederationHealth { has_leader: true, servers, ..FederationHealth::default() }.problems()
+            FederationHealth {
+                has_leader: true,
+                servers,
+                ..FederationHealth::default()
+            }
+            .problems()
         };
-        assert_eq!(problems([&up, &ServerAnswer::NotQueried, &ServerAnswer::NotQueried]), []);
+        assert_eq!(
+            problems([&up, &ServerAnswer::NotQueried, &ServerAnswer::NotQueried]),
+            []
+        );
         assert_eq!(
             problems([&up, &up, &unreachable]),
             [
-                Problem::NoFaultTolerance { voters: 3, reachable: 2 },
-                Problem::ServerUnreachable { server: 3, reason: "refused".to_owned() }
+                Problem::NoFaultTolerance {
+                    voters: 3,
+                    reachable: 2
+                },
+                Problem::ServerUnreachable {
+                    server: 3,
+                    reason: "refused".to_owned()
+                }
             ]
         );
     }

@@ -65,12 +65,20 @@ impl FailureKind {
 
     pub(super) fn describe(self, cluster: &str) -> String {
         match self {
-            Self::WatchesFailing => format!("the agent of {cluster} cannot read from its API server"),
-            Self::WritesRejected => format!("the agent of {cluster} cannot write to its API server"),
-            Self::DnsNotForwarded => format!("pods of {cluster} cannot resolve names under clusterset.local"),
+            Self::WatchesFailing => {
+                format!("the agent of {cluster} cannot read from its API server")
+            }
+            Self::WritesRejected => {
+                format!("the agent of {cluster} cannot write to its API server")
+            }
+            Self::DnsNotForwarded => {
+                format!("pods of {cluster} cannot resolve names under clusterset.local")
+            }
             Self::NodeSelfTestFailed => format!("nodes of {cluster} fail their self-test"),
             Self::ImportsIncomplete => format!("{cluster} cannot use all imports"),
-            Self::ExportsUnavailable => format!("other clusters cannot use all exports of {cluster}"),
+            Self::ExportsUnavailable => {
+                format!("other clusters cannot use all exports of {cluster}")
+            }
             Self::CaUnmanaged => format!("the agent of {cluster} cannot rotate or store its CA"),
             Self::RelayUnusable => format!("{cluster} cannot use a relay that it names"),
         }
@@ -102,10 +110,19 @@ mod tests {
 
     #[test]
     fn each_kind_of_local_failure_is_a_problem_with_its_code() {
-        let failures = FailureKind::ALL.map(|kind| (kind, vec!["the cause".to_owned()])).into();
-        let proxies =
-            vec![ProxyProblems { cluster: "east".to_owned(), failures, ..ProxyProblems::default() }];
-        let problems = FederationHealth { proxies, ..FederationHealth::default() }.problems();
+        let failures = FailureKind::ALL
+            .map(|kind| (kind, vec!["the cause".to_owned()]))
+            .into();
+        let proxies = vec![ProxyProblems {
+            cluster: "east".to_owned(),
+            failures,
+            ..ProxyProblems::default()
+        }];
+        let problems = FederationHealth {
+            proxies,
+            ..FederationHealth::default()
+        }
+        .problems();
         assert_eq!(problems.len(), FailureKind::ALL.len());
         for (problem, kind) in problems.into_iter().zip(FailureKind::ALL) {
             assert_eq!(FailureKind::from_code(problem.code()), Some(kind));

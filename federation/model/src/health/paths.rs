@@ -9,9 +9,21 @@ use crate::shared_map::SharedMap;
 impl CallerView<'_> {
     /// Why the cluster has no usable path to `exporter`, or [`Cause::DirectLinkCut`] if a relay replaces the direct link. With a
     /// `service`, its failover policy restricts the relays.
-    pub(super) fn path_problem(&self, exporter: &ClusterId, service: Option<&ServiceId>) -> Option<Cause> {
-        let exporter = self.clusters.get(exporter).filter(|exporter| exporter.id != *self.cluster)?;
-        let relayed = self.own.inputs.links.get(&exporter.id).filter(|link| !link.relays.is_empty());
+    pub(super) fn path_problem(
+        &self,
+        exporter: &ClusterId,
+        service: Option<&ServiceId>,
+    ) -> Option<Cause> {
+        let exporter = self
+            .clusters
+            .get(exporter)
+            .filter(|exporter| exporter.id != *self.cluster)?;
+        let relayed = self
+            .own
+            .inputs
+            .links
+            .get(&exporter.id)
+            .filter(|link| !link.relays.is_empty());
         if relayed.is_none() && !exporter.has_no_inbound() {
             return None;
         }
@@ -29,10 +41,13 @@ impl CallerView<'_> {
         }
         let policy = service.and_then(|service| self.own.inputs.policy(service));
         let regions = policy.and_then(|(_, policy)| policy.allowed_regions.as_ref());
-        let is_allowed = |path: &Path| match (path.relay().and_then(|id| self.clusters.get(id)), regions) {
-            (Some(relay), Some(regions)) => relay.region.as_ref().is_some_and(|it| regions.contains(it)),
-            _ => true,
-        };
+        let is_allowed =
+            |path: &Path| match (path.relay().and_then(|id| self.clusters.get(id)), regions) {
+                (Some(relay), Some(regions)) => {
+                    relay.region.as_ref().is_some_and(|it| regions.contains(it))
+                }
+                _ => true,
+            };
         if !paths.iter().any(is_allowed) {
             return Some(Cause::RelayNotAllowed);
         }
@@ -44,18 +59,28 @@ impl CallerView<'_> {
 pub fn unusable_relays(cluster: &Cluster, clusters: &SharedMap<ClusterId, Cluster>) -> Vec<String> {
     let cause = |id: &ClusterId| {
         let Some(relay) = clusters.get(id) else {
-            return Some(format!("no cluster named {id} has joined; correct connectivity.relays"));
+            return Some(format!(
+                "no cluster named {id} has joined; correct connectivity.relays"
+            ));
         };
         let cause = match &relay.connectivity {
             _ if relay.relays_for(cluster) => return None,
             None => "has an earlier release; upgrade it",
-            Some(connectivity) if !connectivity.is_relay => "has not opted in; set connectivity.relay there",
-            Some(_) => "lacks an inbound address or an internal port; add it, or name another relay",
+            Some(connectivity) if !connectivity.is_relay => {
+                "has not opted in; set connectivity.relay there"
+            }
+            Some(_) => {
+                "lacks an inbound address or an internal port; add it, or name another relay"
+            }
         };
         Some(format!("{id} {cause}"))
     };
     // All clusters can share one list of relays.
-    cluster.named_relays().filter(|id| **id != cluster.id).filter_map(cause).collect()
+    cluster
+        .named_relays()
+        .filter(|id| **id != cluster.id)
+        .filter_map(cause)
+        .collect()
 }
 
 #[cfg(test)]

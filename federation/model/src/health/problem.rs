@@ -47,7 +47,12 @@ pub struct Finding {
 impl From<Problem> for Finding {
     fn from(problem: Problem) -> Self {
         let (severity, text) = (problem.severity(), problem.to_string());
-        Self { severity, text, next_command: problem.next_command(), problem }
+        Self {
+            severity,
+            text,
+            next_command: problem.next_command(),
+            problem,
+        }
     }
 }
 
@@ -199,7 +204,11 @@ impl Problem {
             | Self::Local(_)
             | Self::MixedVersions { .. } => false,
         };
-        if critical { Severity::Critical } else { Severity::Warning }
+        if critical {
+            Severity::Critical
+        } else {
+            Severity::Warning
+        }
     }
 
     /// The code, as in the field `problem` of the JSON output; for calls, their cause.
@@ -230,9 +239,11 @@ impl Problem {
     /// Distinguishes it from other problems with the same code. Stays the same while the problem lasts.
     pub fn subject(&self) -> String {
         match self {
-            Self::Calls(calls) if calls.clusters.is_empty() => {
-                calls.services.first().map(ToString::to_string).unwrap_or_default()
-            }
+            Self::Calls(calls) if calls.clusters.is_empty() => calls
+                .services
+                .first()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
             Self::ServerUnreachable { server, .. }
             | Self::ServerLagging { server, .. }
             | Self::ServerStalled { server }
@@ -268,6 +279,10 @@ impl Problem {
             | Self::CertificateExpiring { .. }
             | Self::MixedVersions { .. } => Vec::new(),
         };
-        if clusters.is_empty() { vec![String::new()] } else { clusters }
+        if clusters.is_empty() {
+            vec![String::new()]
+        } else {
+            clusters
+        }
     }
 }

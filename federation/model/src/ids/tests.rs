@@ -10,7 +10,14 @@ fn invalid_labels_are_rejected() {
         ("a", Ok(())),
         ("a-1", Ok(())),
         ("", Err(InvalidId::Empty { kind: "cluster id" })),
-        (&long, Err(InvalidId::TooLong { kind: "cluster id", len: 64, max: 63 })),
+        (
+            &long,
+            Err(InvalidId::TooLong {
+                kind: "cluster id",
+                len: 64,
+                max: 63,
+            }),
+        ),
         ("-east", Err(InvalidId::Edge { kind: "cluster id" })),
         ("east-", Err(InvalidId::Edge { kind: "cluster id" })),
         (
@@ -31,22 +38,44 @@ fn invalid_labels_are_rejected() {
 #[test]
 fn deserialized_id_is_validated() {
     assert!(serde_json::from_str::<ClusterId>("\"east\"").is_ok());
-    let error = serde_json::from_str::<ClusterId>("\"East\"").unwrap_err().to_string();
-    assert!(error.contains("cluster id has the character 'E'"), "{error}");
+    let error = serde_json::from_str::<ClusterId>("\"East\"")
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("cluster id has the character 'E'"),
+        "{error}"
+    );
 }
 
 #[test]
 fn service_id_needs_namespace_and_name() {
-    assert_eq!("demo/echo".parse::<ServiceId>().unwrap().host(), "echo.demo.svc.clusterset.local");
-    assert!(matches!("echo".parse::<ServiceId>(), Err(InvalidServiceId::NoSlash(_))));
-    assert!(matches!("demo/".parse::<ServiceId>(), Err(InvalidServiceId::Part(InvalidId::Empty { .. }))));
+    assert_eq!(
+        "demo/echo".parse::<ServiceId>().unwrap().host(),
+        "echo.demo.svc.clusterset.local"
+    );
+    assert!(matches!(
+        "echo".parse::<ServiceId>(),
+        Err(InvalidServiceId::NoSlash(_))
+    ));
+    assert!(matches!(
+        "demo/".parse::<ServiceId>(),
+        Err(InvalidServiceId::Part(InvalidId::Empty { .. }))
+    ));
 }
 
 #[test]
 fn instance_id_has_32_hex_digits() {
-    assert!("0123456789abcdef0123456789abcdef".parse::<InstanceId>().is_ok());
+    assert!(
+        "0123456789abcdef0123456789abcdef"
+            .parse::<InstanceId>()
+            .is_ok()
+    );
     assert!("0123".parse::<InstanceId>().is_err());
-    assert!("0123456789ABCDEF0123456789abcdef".parse::<InstanceId>().is_err());
+    assert!(
+        "0123456789ABCDEF0123456789abcdef"
+            .parse::<InstanceId>()
+            .is_err()
+    );
 }
 
 proptest! {

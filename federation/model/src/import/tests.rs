@@ -13,12 +13,20 @@ const HTTP: Port<'static> = (Some("http"), Protocol::Tcp, 80);
 const ADMIN: Port<'static> = (Some("admin"), Protocol::Tcp, 9_000);
 
 fn port((name, protocol, port): Port<'_>) -> ServicePort {
-    ServicePort { name: name.map(|name| name.parse().unwrap()), protocol, ..testing::port(port) }
+    ServicePort {
+        name: name.map(|name| name.parse().unwrap()),
+        protocol,
+        ..testing::port(port)
+    }
 }
 
 fn export(cluster: &str, first_seen: u64, ports: &[Port<'_>]) -> Export {
     let ports = ports.iter().copied().map(port).collect();
-    Export { first_seen: UnixMillis(first_seen), ports, ..testing::export(cluster, "demo/echo") }
+    Export {
+        first_seen: UnixMillis(first_seen),
+        ports,
+        ..testing::export(cluster, "demo/echo")
+    }
 }
 
 fn merge(exports: &[Export]) -> Import {
@@ -37,7 +45,11 @@ fn conflicts(import: &Import) -> Vec<Conflict> {
 fn served(import: &Import) -> Vec<Served<'_>> {
     let mut rows = Vec::new();
     for ImportPort { port, clusters } in &import.ports {
-        let port = (port.name.as_ref().map(|n| n.as_str()), port.protocol, port.port.get());
+        let port = (
+            port.name.as_ref().map(|n| n.as_str()),
+            port.protocol,
+            port.port.get(),
+        );
         rows.push((port, clusters.iter().map(ClusterId::as_str).collect()));
     }
     rows
@@ -51,18 +63,29 @@ fn no_exports_give_no_import() {
 #[test]
 fn single_export_is_imported_unchanged() {
     let mut only = export("east", 5, &[HTTP, ADMIN]);
-    only.session_affinity = SessionAffinity::ClientIp { timeout_seconds: 60 };
+    only.session_affinity = SessionAffinity::ClientIp {
+        timeout_seconds: 60,
+    };
     let import = merge(std::slice::from_ref(&only));
     assert_eq!(import.service, only.service);
     assert_eq!(import.session_affinity, only.session_affinity);
-    assert_eq!(served(&import), [(HTTP, vec!["east"]), (ADMIN, vec!["east"])]);
+    assert_eq!(
+        served(&import),
+        [(HTTP, vec!["east"]), (ADMIN, vec!["east"])]
+    );
     assert!(import.conflicts.is_empty());
 }
 
 #[test]
 fn ports_are_merged_and_served_by_their_exporters() {
-    let import = merge(&[export("east", 1, &[HTTP]), export("west", 2, &[ADMIN, HTTP])]);
-    assert_eq!(served(&import), [(HTTP, vec!["east", "west"]), (ADMIN, vec!["west"])]);
+    let import = merge(&[
+        export("east", 1, &[HTTP]),
+        export("west", 2, &[ADMIN, HTTP]),
+    ]);
+    assert_eq!(
+        served(&import),
+        [(HTTP, vec!["east", "west"]), (ADMIN, vec!["west"])]
+    );
     assert_eq!(clusters(&import), ["east", "west"]);
     assert_eq!(conflicts(&import), [Conflict::PortConflict]);
 }
@@ -72,33 +95,64 @@ fn oldest_export_wins_port_conflict() {
     // The port of the newer export `west`, and the result with http on TCP 80 in `east`.
     let cases: [(&str, Port<'_>, Vec<Served<'_>>); 6] = [
         ("same", HTTP, vec![(HTTP, vec!["east", "west"])]),
-        ("same name, other number", (Some("http"), Protocol::Tcp, 81), vec![(HTTP, vec!["east"])]),
-        ("same number, other name", (Some("web"), Protocol::Tcp, 80), vec![(HTTP, vec!["east", "west"])]),
-        ("same number, no name", (None, Protocol::Tcp, 80), vec![(HTTP, vec!["east", "west"])]),
-        ("same name, other protocol", (Some("http"), Protocol::Udp, 80), vec![(HTTP, vec!["east"])]),
+        (
+            "same name, other number",
+            (Some("http"), Protocol::Tcp, 81),
+            vec![(HTTP, vec!["east"])],
+        ),
+        (
+            "same number, other name",
+            (Some("web"), Protocol::Tcp, 80),
+            vec![(HTTP, vec!["east", "west"])],
+        ),
+        (
+            "same number, no name",
+            (None, Protocol::Tcp, 80),
+            vec![(HTTP, vec!["east", "west"])],
+        ),
+        (
+            "same name, other protocol",
+            (Some("http"), Protocol::Udp, 80),
+            vec![(HTTP, vec!["east"])],
+        ),
         (
             "same number, other name and protocol",
             (Some("quic"), Protocol::Udp, 80),
-            vec![(HTTP, vec!["east"]), ((Some("quic"), Protocol::Udp, 80), vec!["west"])],
+            vec![
+                (HTTP, vec!["east"]),
+                ((Some("quic"), Protocol::Udp, 80), vec!["west"]),
+            ],
         ),
     ];
     for (what, newer, want) in cases {
         let import = merge(&[export("east", 1, &[HTTP]), export("west", 2, &[newer])]);
         assert_eq!(served(&import), want, "{what}");
-        assert_eq!(import.conflicts.contains_key(&Conflict::PortConflict), newer != HTTP, "{what}");
+        assert_eq!(
+            import.conflicts.contains_key(&Conflict::PortConflict),
+            newer != HTTP,
+            "{what}"
+        );
     }
 }
 
 #[test]
 fn unnamed_port_gets_the_name_of_another_exporter() {
-    let import = merge(&[export("east", 1, &[(None, Protocol::Tcp, 80)]), export("west", 2, &[HTTP, ADMIN])]);
-    assert_eq!(served(&import), [(HTTP, vec!["east", "west"]), (ADMIN, vec!["west"])]);
+    let import = merge(&[
+        export("east", 1, &[(None, Protocol::Tcp, 80)]),
+        export("west", 2, &[HTTP, ADMIN]),
+    ]);
+    assert_eq!(
+        served(&import),
+        [(HTTP, vec!["east", "west"]), (ADMIN, vec!["west"])]
+    );
 }
 
 #[test]
 fn exporter_with_conflicting_port_stays_an_exporter() {
-    let import =
-        merge(&[export("east", 1, &[HTTP]), export("west", 2, &[(Some("http"), Protocol::Tcp, 81)])]);
+    let import = merge(&[
+        export("east", 1, &[HTTP]),
+        export("west", 2, &[(Some("http"), Protocol::Tcp, 81)]),
+    ]);
     assert_eq!(clusters(&import), ["east", "west"]);
 }
 
@@ -114,7 +168,10 @@ fn different_app_protocol_is_a_conflict() {
 
 #[test]
 fn order_of_ports_is_no_conflict() {
-    let import = merge(&[export("east", 1, &[HTTP, ADMIN]), export("west", 2, &[ADMIN, HTTP])]);
+    let import = merge(&[
+        export("east", 1, &[HTTP, ADMIN]),
+        export("west", 2, &[ADMIN, HTTP]),
+    ]);
     assert!(import.conflicts.is_empty());
 }
 
@@ -132,11 +189,17 @@ fn exporters_of_another_type_are_left_out() {
     assert_eq!(import.kind, ExportKind::ClusterSetIp);
     assert_eq!(clusters(&import), ["west"]);
     assert_eq!(served(&import), [(HTTP, vec!["west"])]);
-    assert_eq!(conflicts(&import), [Conflict::PortConflict, Conflict::TypeConflict]);
+    assert_eq!(
+        conflicts(&import),
+        [Conflict::PortConflict, Conflict::TypeConflict]
+    );
 
     headless.first_seen = UnixMillis(0);
     let import = merge(&[headless, export("west", 1, &[HTTP])]);
-    assert_eq!((import.kind, clusters(&import)), (ExportKind::Headless, vec!["east"]));
+    assert_eq!(
+        (import.kind, clusters(&import)),
+        (ExportKind::Headless, vec!["east"])
+    );
 }
 
 #[test]
@@ -158,7 +221,10 @@ fn every_conflict_is_reported() {
         (|_| {}, None),
         (|e| e.generation = Generation(9), None),
         (|e| e.scope = ExportScope::Clusters(BTreeSet::new()), None),
-        (|e| e.kind = ExportKind::Headless, Some(Conflict::TypeConflict)),
+        (
+            |e| e.kind = ExportKind::Headless,
+            Some(Conflict::TypeConflict),
+        ),
         (|e| e.ports.clear(), Some(Conflict::PortConflict)),
         (
             |e| e.session_affinity = SessionAffinity::ClientIp { timeout_seconds: 1 },
@@ -175,8 +241,14 @@ fn every_conflict_is_reported() {
         // Behind a VIP, gateways translate between IP families.
         (|e| e.ip_families = BTreeSet::from([IpFamily::IPv6]), None),
         (|e| e.first_seen = UnixMillis(9), None),
-        (|e| drop(e.labels.insert("a".to_owned(), "b".to_owned())), Some(Conflict::LabelsConflict)),
-        (|e| drop(e.annotations.insert("a".to_owned(), "b".to_owned())), Some(Conflict::AnnotationsConflict)),
+        (
+            |e| drop(e.labels.insert("a".to_owned(), "b".to_owned())),
+            Some(Conflict::LabelsConflict),
+        ),
+        (
+            |e| drop(e.annotations.insert("a".to_owned(), "b".to_owned())),
+            Some(Conflict::AnnotationsConflict),
+        ),
     ];
     for (change, want) in cases {
         let mut other = export("west", 2, &[HTTP]);
@@ -188,9 +260,16 @@ fn every_conflict_is_reported() {
 
 #[test]
 fn conflicts_list_the_newer_exporters() {
-    let exports = [export("east", 1, &[HTTP]), export("west", 2, &[ADMIN]), export("south", 3, &[HTTP])];
+    let exports = [
+        export("east", 1, &[HTTP]),
+        export("west", 2, &[ADMIN]),
+        export("south", 3, &[HTTP]),
+    ];
     let import = merge(&exports);
-    assert_eq!(import.conflicts[&Conflict::PortConflict], BTreeSet::from(["west".parse().unwrap()]));
+    assert_eq!(
+        import.conflicts[&Conflict::PortConflict],
+        BTreeSet::from(["west".parse().unwrap()])
+    );
     assert_eq!(import.oldest().unwrap().as_str(), "east");
     assert_eq!(import.exporters.len(), 3);
 }
@@ -202,8 +281,16 @@ fn different_affinity_timeout_is_a_config_conflict() {
         ..export(cluster, age, &[HTTP])
     };
     let import = merge(&[with_timeout("east", 1, 10), with_timeout("west", 2, 20)]);
-    assert_eq!(conflicts(&import), [Conflict::SessionAffinityConfigConflict]);
-    assert_eq!(import.session_affinity, SessionAffinity::ClientIp { timeout_seconds: 10 });
+    assert_eq!(
+        conflicts(&import),
+        [Conflict::SessionAffinityConfigConflict]
+    );
+    assert_eq!(
+        import.session_affinity,
+        SessionAffinity::ClientIp {
+            timeout_seconds: 10
+        }
+    );
 }
 
 #[test]
@@ -214,20 +301,34 @@ fn headless_exports_with_different_ip_families_conflict() {
         ..export(cluster, age, &[HTTP])
     };
     let v4 = headless("east", 1, &[IpFamily::IPv4]);
-    let import = merge(&[v4.clone(), headless("west", 2, &[IpFamily::IPv4, IpFamily::IPv6])]);
+    let import = merge(&[
+        v4.clone(),
+        headless("west", 2, &[IpFamily::IPv4, IpFamily::IPv6]),
+    ]);
     assert_eq!(conflicts(&import), [Conflict::IPFamilyConflict]);
-    assert!(merge(&[v4.clone(), headless("west", 2, &[IpFamily::IPv4])]).conflicts.is_empty());
-    assert!(merge(&[v4, headless("west", 2, &[])]).conflicts.is_empty(), "unknown families");
+    assert!(
+        merge(&[v4.clone(), headless("west", 2, &[IpFamily::IPv4])])
+            .conflicts
+            .is_empty()
+    );
+    assert!(
+        merge(&[v4, headless("west", 2, &[])]).conflicts.is_empty(),
+        "unknown families"
+    );
 }
 
 fn any_exports() -> impl Strategy<Value = Vec<Export>> {
     let names = [Some("a"), Some("b"), None];
     let any_port = (0..names.len(), any::<bool>(), 1..4u16).prop_map(move |(name, tcp, number)| {
-        port((names[name], if tcp { Protocol::Tcp } else { Protocol::Udp }, number))
+        port((
+            names[name],
+            if tcp { Protocol::Tcp } else { Protocol::Udp },
+            number,
+        ))
     });
     let any_ports = proptest::collection::vec(any_port, 0..4);
-    let one =
-        (0..3u64, any::<bool>(), any_ports, 0..3u32).prop_map(|(age, headless, ports, timeout_seconds)| {
+    let one = (0..3u64, any::<bool>(), any_ports, 0..3u32).prop_map(
+        |(age, headless, ports, timeout_seconds)| {
             let mut export = export("x", age, &[]);
             export.ports = ports;
             export.session_affinity = SessionAffinity::ClientIp { timeout_seconds };
@@ -235,7 +336,8 @@ fn any_exports() -> impl Strategy<Value = Vec<Export>> {
                 export.kind = ExportKind::Headless;
             }
             export
-        });
+        },
+    );
     // One export per cluster, as in the catalog.
     proptest::collection::vec(one, 1..5).prop_map(|mut exports| {
         for (export, cluster) in exports.iter_mut().zip(["north", "east", "south", "west"]) {

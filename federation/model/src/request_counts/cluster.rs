@@ -48,12 +48,19 @@ pub enum Counted {
 impl ClusterCounts {
     /// Counts a request, unless a limit is reached. Each limit has a counter, the highest number of requests, and whether other
     /// clusters count for it, too. New counters belong to the share of `namespace`.
-    pub fn count(&mut self, namespace: &str, limits: &[(Counter, u64, bool)], now: UnixMillis) -> Counted {
+    pub fn count(
+        &mut self,
+        namespace: &str,
+        limits: &[(Counter, u64, bool)],
+        now: UnixMillis,
+    ) -> Counted {
         self.forget_ended(now);
         let mut missing = 0;
         for (counter, most, _) in limits {
             let requests = self.counters.get(&(counter.ends, *counter));
-            if requests.is_some_and(|requests| requests.own.saturating_add(requests.others) >= *most) {
+            if requests
+                .is_some_and(|requests| requests.own.saturating_add(requests.others) >= *most)
+            {
                 return Counted::Refused(counter.ends);
             }
             missing += usize::from(requests.is_none_or(|requests| requests.own == 0));
@@ -66,7 +73,10 @@ impl ClusterCounts {
             let requests = self.counters.entry(key).or_default();
             if requests.namespace.is_none() {
                 requests.namespace = Some(namespace.to_owned());
-                self.namespaces.entry(namespace.to_owned()).or_default().insert(key);
+                self.namespaces
+                    .entry(namespace.to_owned())
+                    .or_default()
+                    .insert(key);
             }
             if let Some(update) = requests.update.take() {
                 self.foreign.remove(&update);
@@ -82,18 +92,33 @@ impl ClusterCounts {
 
     /// Evicts counters of the namespace with the most, while it has more than `namespace` needs. The counter that ends first
     /// loses the least. Returns whether `missing` further counters fit.
-    fn make_room(&mut self, namespace: &str, missing: usize, limits: &[(Counter, u64, bool)]) -> bool {
+    fn make_room(
+        &mut self,
+        namespace: &str,
+        missing: usize,
+        limits: &[(Counter, u64, bool)],
+    ) -> bool {
         let own = self.counters.len().saturating_sub(self.foreign.len());
         let excess = own.saturating_add(missing).saturating_sub(MAX_COUNTERS);
         if excess == 0 {
             return true;
         }
-        let needed = self.namespaces.get(namespace).map_or(0, BTreeSet::len).saturating_add(missing);
+        let needed = self
+            .namespaces
+            .get(namespace)
+            .map_or(0, BTreeSet::len)
+            .saturating_add(missing);
         let in_use: BTreeSet<_> = limits.iter().map(|(counter, ..)| counter).collect();
         for _ in 0..excess {
-            let largest =
-                self.namespaces.values().filter(|keys| keys.len() > needed).max_by_key(|keys| keys.len());
-            let victim = largest.into_iter().flatten().find(|(_, counter)| !in_use.contains(counter));
+            let largest = self
+                .namespaces
+                .values()
+                .filter(|keys| keys.len() > needed)
+                .max_by_key(|keys| keys.len());
+            let victim = largest
+                .into_iter()
+                .flatten()
+                .find(|(_, counter)| !in_use.contains(counter));
             let Some(&victim) = victim else { return false };
             self.remove(victim);
         }
@@ -136,7 +161,10 @@ impl ClusterCounts {
 
     /// Sends everything again: the next server may not know it.
     pub fn resend(&mut self) {
-        let own = self.counters.iter().filter(|(_, requests)| requests.is_shared && requests.own > 0);
+        let own = self
+            .counters
+            .iter()
+            .filter(|(_, requests)| requests.is_shared && requests.own > 0);
         self.unsent = own.map(|((_, counter), _)| *counter).collect();
     }
 
@@ -149,7 +177,12 @@ impl ClusterCounts {
     }
 
     fn remove(&mut self, key: Key) {
-        let Some(Requests { namespace, update, .. }) = self.counters.remove(&key) else { return };
+        let Some(Requests {
+            namespace, update, ..
+        }) = self.counters.remove(&key)
+        else {
+            return;
+        };
         self.unsent.remove(&key.1);
         if let Some(update) = update {
             self.foreign.remove(&update);

@@ -48,18 +48,25 @@ impl ClustersetCounts {
         if requests == 0 || counter.ends <= now || counter.ends > latest {
             return false;
         }
-        let known = self.counters.get(&counter).and_then(|known| known.clusters.get(cluster));
+        let known = self
+            .counters
+            .get(&counter)
+            .and_then(|known| known.clusters.get(cluster));
         if known.is_some_and(|known| known.requests >= requests) {
             return false;
         }
         self.last_change = self.last_change.saturating_add(1);
         let change = self.last_change;
         let entry = self.counters.entry(counter).or_default();
-        self.by_change.remove(&std::mem::replace(&mut entry.change, change));
+        self.by_change
+            .remove(&std::mem::replace(&mut entry.change, change));
         self.by_change.insert(change, counter);
         self.by_end.insert((counter.ends, counter));
         let own = self.by_cluster.entry(cluster.clone()).or_default();
-        if let Some(previous) = entry.clusters.insert(cluster.clone(), ClusterRequests { change, requests }) {
+        if let Some(previous) = entry
+            .clusters
+            .insert(cluster.clone(), ClusterRequests { change, requests })
+        {
             own.remove(&previous.change);
         }
         own.insert(change, counter);
@@ -78,11 +85,19 @@ impl ClustersetCounts {
         let mut counts = Vec::new();
         for (change, counter) in changed.by_ref().take(MAX_COUNTERS) {
             *after = *change;
-            let clusters = self.counters.get(counter).into_iter().flat_map(|requests| &requests.clusters);
+            let clusters = self
+                .counters
+                .get(counter)
+                .into_iter()
+                .flat_map(|requests| &requests.clusters);
             let others = clusters.filter(|(cluster, _)| *cluster != reader);
-            let requests = others.fold(0, |sum: u64, (_, other)| sum.saturating_add(other.requests));
+            let requests =
+                others.fold(0, |sum: u64, (_, other)| sum.saturating_add(other.requests));
             if requests > 0 {
-                counts.push(RequestCount { counter: *counter, requests });
+                counts.push(RequestCount {
+                    counter: *counter,
+                    requests,
+                });
             }
         }
         if changed.next().is_none() {
@@ -99,7 +114,9 @@ impl ClustersetCounts {
     }
 
     fn evict(&mut self, cluster: &ClusterId, counter: Counter) {
-        let Some(entry) = self.counters.get_mut(&counter) else { return };
+        let Some(entry) = self.counters.get_mut(&counter) else {
+            return;
+        };
         entry.clusters.remove(cluster);
         if entry.clusters.is_empty() {
             self.by_change.remove(&entry.change);
@@ -113,7 +130,9 @@ impl ClustersetCounts {
             && ends <= now
         {
             self.by_end.remove(&(ends, counter));
-            let Some(ended) = self.counters.remove(&counter) else { continue };
+            let Some(ended) = self.counters.remove(&counter) else {
+                continue;
+            };
             self.by_change.remove(&ended.change);
             for (cluster, requests) in &ended.clusters {
                 if let Some(own) = self.by_cluster.get_mut(cluster) {

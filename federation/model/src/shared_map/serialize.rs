@@ -32,7 +32,10 @@ where
                 f.write_str("a map")
             }
 
-            fn visit_map<A: MapAccess<'de>>(mut self, mut pairs: A) -> Result<Self::Value, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(
+                mut self,
+                mut pairs: A,
+            ) -> Result<Self::Value, A::Error> {
                 while let Some((key, value)) = pairs.next_entry()? {
                     self.0.insert(key, value);
                 }

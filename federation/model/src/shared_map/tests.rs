@@ -31,7 +31,9 @@ fn sorted(pairs: u16) -> SharedMap<u16, u16> {
 }
 
 fn leaves<K, V>(map: &SharedMap<K, V>) -> impl Iterator<Item = &Arc<Leaf<K, V>>> {
-    map.branches.iter().flat_map(|branch| branch.of.iter().map(|leaf| &leaf.of))
+    map.branches
+        .iter()
+        .flat_map(|branch| branch.of.iter().map(|leaf| &leaf.of))
 }
 
 /// Number of branches and leaves that `one` does not share with `other`.
@@ -39,9 +41,16 @@ fn unshared(one: &SharedMap<u16, u16>, other: &SharedMap<u16, u16>) -> (usize, u
     let branches = one.branches.iter();
     (
         branches
-            .filter(|branch| !other.branches.iter().any(|theirs| Arc::ptr_eq(&branch.of, &theirs.of)))
+            .filter(|branch| {
+                !other
+                    .branches
+                    .iter()
+                    .any(|theirs| Arc::ptr_eq(&branch.of, &theirs.of))
+            })
             .count(),
-        leaves(one).filter(|leaf| !leaves(other).any(|theirs| Arc::ptr_eq(leaf, theirs))).count(),
+        leaves(one)
+            .filter(|leaf| !leaves(other).any(|theirs| Arc::ptr_eq(leaf, theirs)))
+            .count(),
     )
 }
 
@@ -92,11 +101,17 @@ fn change_copies_one_branch_and_one_leaf() {
     after.insert(5_000, 1);
     *after.get_mut(&5_001).unwrap() = 2;
     assert_eq!(unshared(&after, &before), (1, 1));
-    assert_eq!((before[&5_000], after[&5_000], after[&5_001]), (5_000, 1, 2));
+    assert_eq!(
+        (before[&5_000], after[&5_000], after[&5_001]),
+        (5_000, 1, 2)
+    );
 }
 
 #[test]
 fn sorted_inserts_fill_all_leaves() {
     let map = sorted(10_240);
-    assert_eq!((map.branches.len(), leaves(&map).count()), (10_240 / FANOUT / FANOUT, 10_240 / FANOUT));
+    assert_eq!(
+        (map.branches.len(), leaves(&map).count()),
+        (10_240 / FANOUT / FANOUT, 10_240 / FANOUT)
+    );
 }

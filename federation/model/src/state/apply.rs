@@ -12,7 +12,9 @@ use crate::drain::{Drain, Traffic};
 use crate::endpoint_list::EndpointId;
 use crate::export::Export;
 use crate::global_host::{MAX_GLOBAL_HOSTS, MAX_HOST_ADDRESSES};
-use crate::ids::{ClusterId, Incarnation, InstanceId, Revision, SessionNumber, StreamId, UnixMillis};
+use crate::ids::{
+    ClusterId, Incarnation, InstanceId, Revision, SessionNumber, StreamId, UnixMillis,
+};
 use crate::item::ItemKey;
 use crate::named_gateway::MAX_NAMED_GATEWAYS;
 use crate::rejection::{Rejection, check_limits};
@@ -50,10 +52,14 @@ impl State {
             self.incarnation = Incarnation(at.0);
         }
         self.revision = revision;
-        let (mut outcomes, mut changed, mut previous_exports) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut outcomes, mut changed, mut previous_exports) =
+            (Vec::new(), Vec::new(), Vec::new());
         let mut changed_endpoints = BTreeMap::new();
         for command in &batch.commands {
-            let old = command.export().and_then(|new| self.export(&new.service, &new.cluster)).cloned();
+            let old = command
+                .export()
+                .and_then(|new| self.export(&new.service, &new.cluster))
+                .cloned();
             let (record, first) = (PendingRecord::new(self, command), changed.len());
             let outcome = self.apply_command(at, command, &mut changed, &mut previous_exports);
             if outcome.is_ok() {
@@ -61,15 +67,21 @@ impl State {
             }
             if changed.len() > first {
                 // The key of the export is the last one.
-                changed_endpoints
-                    .extend(old.and_then(|old| Some((changed.len() - 1, self.changed_endpoints(&old)?))));
+                changed_endpoints.extend(
+                    old.and_then(|old| Some((changed.len() - 1, self.changed_endpoints(&old)?))),
+                );
             }
             outcomes.push(outcome);
         }
         self.advance_rotations(at, &mut changed);
         self.advance_drains(at, &mut changed);
         self.advance_gateway_drains(at, &mut changed);
-        Applied { outcomes, changed, previous_exports, changed_endpoints }
+        Applied {
+            outcomes,
+            changed,
+            previous_exports,
+            changed_endpoints,
+        }
     }
 
     /// Advances the revision over an entry without a batch, such as Raft's own entries.
@@ -98,42 +110,83 @@ impl State {
                 self.check_session(&registration.cluster, SessionNumber(0))?;
                 self.register(at, registration, changed)
             }
-            Command::OpenSession { session, stream, registration_seq, registration } => {
-                let opening =
-                    Opening { session: *session, stream: *stream, registration_seq: *registration_seq };
+            Command::OpenSession {
+                session,
+                stream,
+                registration_seq,
+                registration,
+            } => {
+                let opening = Opening {
+                    session: *session,
+                    stream: *stream,
+                    registration_seq: *registration_seq,
+                };
                 self.open_session(at, opening, registration, changed)
             }
-            Command::RenewLease { cluster, instance } => self.renew_lease(at, cluster, instance, changed),
+            Command::RenewLease { cluster, instance } => {
+                self.renew_lease(at, cluster, instance, changed)
+            }
             Command::ExpireLeases => {
                 self.expire_leases(at, changed);
                 Ok(())
             }
-            Command::PutExport { instance, session, export } => {
+            Command::PutExport {
+                instance,
+                session,
+                export,
+            } => {
                 self.check_lease(&export.cluster, instance)?;
                 self.check_session(&export.cluster, *session)?;
                 self.put_export(at, export, changed, previous_exports)
             }
-            Command::PatchExport { instance, session, base, patch } => {
+            Command::PatchExport {
+                instance,
+                session,
+                base,
+                patch,
+            } => {
                 self.check_lease(&patch.export.cluster, instance)?;
                 self.check_session(&patch.export.cluster, *session)?;
                 self.put_export(at, &self.patched(*base, patch)?, changed, previous_exports)
             }
-            Command::RemoveExport { cluster, instance, session, service, generation } => {
+            Command::RemoveExport {
+                cluster,
+                instance,
+                session,
+                service,
+                generation,
+            } => {
                 self.check_lease(cluster, instance)?;
                 self.check_session(cluster, *session)?;
                 self.remove_export(cluster, service, *generation, changed, previous_exports)
             }
-            Command::PutBundle { cluster, instance, session, bundle } => {
+            Command::PutBundle {
+                cluster,
+                instance,
+                session,
+                bundle,
+            } => {
                 let owner = self.check_lease(cluster, instance)?.clone();
                 self.check_session(cluster, *session)?;
                 self.put_bundle(at, &owner, bundle, changed)
             }
-            Command::Federate { trust_domain, relationship, bootstrap, by: _ } => {
-                self.federate(trust_domain, relationship, bootstrap.as_ref(), changed)
-            }
-            Command::EndRelationship { trust_domain, by: _ } => self.end_relationship(trust_domain, changed),
+            Command::Federate {
+                trust_domain,
+                relationship,
+                bootstrap,
+                by: _,
+            } => self.federate(trust_domain, relationship, bootstrap.as_ref(), changed),
+            Command::EndRelationship {
+                trust_domain,
+                by: _,
+            } => self.end_relationship(trust_domain, changed),
             Command::PutFederatedBundle { bundle } => self.put_federated_bundle(bundle, changed),
-            Command::CreateToken { hash, cluster, expires, by: _ } => {
+            Command::CreateToken {
+                hash,
+                cluster,
+                expires,
+                by: _,
+            } => {
                 // Remove expired tokens, so that their number stays bounded.
                 self.tokens.retain(|_, token| token.expires > at);
                 let token = JoinToken {
@@ -150,36 +203,75 @@ impl State {
             Command::RedeemToken { hash, cluster, key } => {
                 self.redeem_token(at, hash, cluster, *key, changed)
             }
-            Command::Rotate { cluster, sequence, without, by: _ } => {
-                self.rotate(at, cluster, *sequence, without, changed)
-            }
+            Command::Rotate {
+                cluster,
+                sequence,
+                without,
+                by: _,
+            } => self.rotate(at, cluster, *sequence, without, changed),
             Command::AbortRotation { cluster, by: _ } => self.abort_rotation(at, cluster, changed),
-            Command::ConfirmTrust { cluster, instance, applied } => {
-                self.confirm_trust(cluster, instance, *applied)
-            }
-            Command::PutFailoverInputs { cluster, instance, inputs } => {
+            Command::ConfirmTrust {
+                cluster,
+                instance,
+                applied,
+            } => self.confirm_trust(cluster, instance, *applied),
+            Command::PutFailoverInputs {
+                cluster,
+                instance,
+                inputs,
+            } => {
                 self.check_lease(cluster, instance)?;
                 inputs.check_bounds()?;
-                self.failover_inputs.insert(cluster.clone(), Arc::clone(inputs));
+                self.failover_inputs
+                    .insert(cluster.clone(), Arc::clone(inputs));
                 Ok(())
             }
-            Command::Revoke { trust_domain, what, lifted, by: _ } => {
-                self.revoke(trust_domain, what, *lifted, changed)
-            }
-            Command::Drain { cluster, to, duration_ms, force, by: _ } => {
-                self.drain(at, cluster, *to, *duration_ms, *force)
-            }
-            Command::StartDrain { cluster, scope, to, duration_ms, options, checked_at, by: _ } => {
-                let drain = Drain { options: *options, ..Drain::new(at, *duration_ms, Traffic::ALL, *to) };
+            Command::Revoke {
+                trust_domain,
+                what,
+                lifted,
+                by: _,
+            } => self.revoke(trust_domain, what, *lifted, changed),
+            Command::Drain {
+                cluster,
+                to,
+                duration_ms,
+                force,
+                by: _,
+            } => self.drain(at, cluster, *to, *duration_ms, *force),
+            Command::StartDrain {
+                cluster,
+                scope,
+                to,
+                duration_ms,
+                options,
+                checked_at,
+                by: _,
+            } => {
+                let drain = Drain {
+                    options: *options,
+                    ..Drain::new(at, *duration_ms, Traffic::ALL, *to)
+                };
                 self.start_drain(cluster, scope, drain, *checked_at)
             }
-            Command::AbortDrain { cluster, scope, started_at, .. } => {
-                self.abort_drain(at, cluster, scope, *started_at)
-            }
-            Command::GrantHost { host, grants, by: _ } => self.grant_host(host, grants, changed),
-            Command::DrainGateway { cluster, gateway, to, duration_ms, by: _ } => {
-                self.drain_gateway(at, cluster, *gateway, *to, *duration_ms)
-            }
+            Command::AbortDrain {
+                cluster,
+                scope,
+                started_at,
+                ..
+            } => self.abort_drain(at, cluster, scope, *started_at),
+            Command::GrantHost {
+                host,
+                grants,
+                by: _,
+            } => self.grant_host(host, grants, changed),
+            Command::DrainGateway {
+                cluster,
+                gateway,
+                to,
+                duration_ms,
+                by: _,
+            } => self.drain_gateway(at, cluster, *gateway, *to, *duration_ms),
             Command::RemoveCluster { cluster, by: _ } => {
                 self.remove_cluster(at, cluster, changed, previous_exports)
             }
@@ -187,12 +279,17 @@ impl State {
                 self.release_unused_vips(at, *keep_ms, changed);
                 Ok(())
             }
-            Command::RevokeToken { hash, by: _ } => {
-                self.tokens.remove(hash).map(drop).ok_or(Rejection::UnknownToken)
-            }
-            Command::AssignTrustDomain { cluster, trust_domain, token, by: _ } => {
-                self.assign_domain(cluster, trust_domain, token.as_ref())
-            }
+            Command::RevokeToken { hash, by: _ } => self
+                .tokens
+                .remove(hash)
+                .map(drop)
+                .ok_or(Rejection::UnknownToken),
+            Command::AssignTrustDomain {
+                cluster,
+                trust_domain,
+                token,
+                by: _,
+            } => self.assign_domain(cluster, trust_domain, token.as_ref()),
             Command::RaiseCommandSet { to } => {
                 self.command_set = self.command_set.max(*to);
                 Ok(())
@@ -201,16 +298,42 @@ impl State {
         }
     }
 
-    fn register(&mut self, at: UnixMillis, new: &Registration, changed: &mut Vec<ItemKey>) -> Outcome {
+    fn register(
+        &mut self,
+        at: UnixMillis,
+        new: &Registration,
+        changed: &mut Vec<ItemKey>,
+    ) -> Outcome {
         let connectivity = new.connectivity.as_ref();
-        let most_addresses = new.ingress_hosts.values().map(|host| host.addresses.len()).max().unwrap_or(0);
+        let most_addresses = new
+            .ingress_hosts
+            .values()
+            .map(|host| host.addresses.len())
+            .max()
+            .unwrap_or(0);
         check_limits(&[
             ("gateways", new.gateways.len(), MAX_GATEWAYS),
-            ("host names of gateways", new.named_gateways.len(), MAX_NAMED_GATEWAYS),
-            ("private gateways", connectivity.map_or(0, |it| it.private_gateways.len()), MAX_GATEWAYS),
-            ("relays", connectivity.map_or(0, |it| it.relays.len()), MAX_RELAYS),
+            (
+                "host names of gateways",
+                new.named_gateways.len(),
+                MAX_NAMED_GATEWAYS,
+            ),
+            (
+                "private gateways",
+                connectivity.map_or(0, |it| it.private_gateways.len()),
+                MAX_GATEWAYS,
+            ),
+            (
+                "relays",
+                connectivity.map_or(0, |it| it.relays.len()),
+                MAX_RELAYS,
+            ),
             ("global hosts", new.ingress_hosts.len(), MAX_GLOBAL_HOSTS),
-            ("addresses of a global host", most_addresses, MAX_HOST_ADDRESSES),
+            (
+                "addresses of a global host",
+                most_addresses,
+                MAX_HOST_ADDRESSES,
+            ),
         ])?;
         self.check_domain_is_free(&new.cluster, &new.trust_domain)?;
         self.check_domain_change(&new.cluster, &new.trust_domain)?;
@@ -228,18 +351,32 @@ impl State {
             gateways: new.gateways.clone(),
             named_gateways: new.named_gateways.clone(),
             connectivity: new.connectivity.clone(),
-            lease: Lease::Held { instance: new.instance.clone(), until },
+            lease: Lease::Held {
+                instance: new.instance.clone(),
+                until,
+            },
             traffic: present.map(|present| present.traffic).unwrap_or_default(),
-            gateway_traffic: present.map(|present| present.gateway_traffic.clone()).unwrap_or_default(),
-            partial_traffic: present.map(|present| present.partial_traffic.clone()).unwrap_or_default(),
-            closing: present.map(|present| present.closing.clone()).unwrap_or_default(),
+            gateway_traffic: present
+                .map(|present| present.gateway_traffic.clone())
+                .unwrap_or_default(),
+            partial_traffic: present
+                .map(|present| present.partial_traffic.clone())
+                .unwrap_or_default(),
+            closing: present
+                .map(|present| present.closing.clone())
+                .unwrap_or_default(),
             ingress_hosts: new.ingress_hosts.clone(),
-            host_grants: present.map(|present| present.host_grants.clone()).unwrap_or_default(),
+            host_grants: present
+                .map(|present| present.host_grants.clone())
+                .unwrap_or_default(),
         };
         // A cluster that changes its trust domain loses the old bundle.
         let is_visible = present.is_none_or(|present| !present.same_for_watchers(&cluster));
         let previous = self.clusters.insert(new.cluster.clone(), cluster);
-        if let Some(old) = previous.map(|c| c.trust_domain).filter(|d| d != &new.trust_domain) {
+        if let Some(old) = previous
+            .map(|c| c.trust_domain)
+            .filter(|d| d != &new.trust_domain)
+        {
             self.bundles.remove(&old);
             self.rotations.remove(&old);
             changed.push(ItemKey::Bundle(old));
@@ -257,8 +394,14 @@ impl State {
         registration: &Registration,
         changed: &mut Vec<ItemKey>,
     ) -> Outcome {
-        let Opening { session: number, stream, registration_seq } = opening;
-        let Registration { cluster, instance, .. } = registration;
+        let Opening {
+            session: number,
+            stream,
+            registration_seq,
+        } = opening;
+        let Registration {
+            cluster, instance, ..
+        } = registration;
         let present = self.sessions.get(cluster);
         let again = present.filter(|present| present.number == number && present.stream == stream);
         if again.is_none() && number <= self.session_number(cluster) {
@@ -272,9 +415,17 @@ impl State {
             return Ok(());
         }
         // A new session starts without withdrawals, because commands of the old one are rejected.
-        let withdrawn = again.map(|present| present.withdrawn.clone()).unwrap_or_default();
+        let withdrawn = again
+            .map(|present| present.withdrawn.clone())
+            .unwrap_or_default();
         self.register(at, registration, changed)?;
-        let session = Session { number, stream, registration_seq, instance: instance.clone(), withdrawn };
+        let session = Session {
+            number,
+            stream,
+            registration_seq,
+            instance: instance.clone(),
+            withdrawn,
+        };
         self.sessions.insert(cluster.clone(), session);
         Ok(())
     }
@@ -289,7 +440,9 @@ impl State {
     ) -> Outcome {
         let token = self.tokens.get_mut(hash).ok_or(Rejection::UnknownToken)?;
         if &token.cluster != cluster {
-            return Err(Rejection::TokenForOtherCluster { cluster: token.cluster.clone() });
+            return Err(Rejection::TokenForOtherCluster {
+                cluster: token.cluster.clone(),
+            });
         }
         if token.used_by.is_some_and(|used_by| used_by != key) {
             return Err(Rejection::TokenUsed);
@@ -315,7 +468,10 @@ impl State {
     fn check_session(&self, cluster: &ClusterId, session: SessionNumber) -> Outcome {
         match self.session_number(cluster) {
             present if present == session => Ok(()),
-            present => Err(Rejection::Fenced { cluster: cluster.clone(), present }),
+            present => Err(Rejection::Fenced {
+                cluster: cluster.clone(),
+                present,
+            }),
         }
     }
 
@@ -326,11 +482,17 @@ impl State {
         instance: &InstanceId,
     ) -> Result<&Cluster, Rejection> {
         let found = self.clusters.get(cluster);
-        let found = found.ok_or_else(|| Rejection::UnknownCluster { cluster: cluster.clone() })?;
+        let found = found.ok_or_else(|| Rejection::UnknownCluster {
+            cluster: cluster.clone(),
+        })?;
         match &found.lease {
-            Lease::Held { instance: holder, until } if holder != instance => {
-                Err(Rejection::LeaseHeld { cluster: cluster.clone(), until: *until })
-            }
+            Lease::Held {
+                instance: holder,
+                until,
+            } if holder != instance => Err(Rejection::LeaseHeld {
+                cluster: cluster.clone(),
+                until: *until,
+            }),
             _ => Ok(found),
         }
     }

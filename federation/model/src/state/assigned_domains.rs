@@ -19,17 +19,24 @@ impl State {
         clusterset: &TrustDomain,
         domain: &TrustDomain,
     ) -> bool {
-        let present = self.clusters.get(cluster).map(|present| &present.trust_domain);
+        let present = self
+            .clusters
+            .get(cluster)
+            .map(|present| &present.trust_domain);
         match [present, self.assigned_domains.get(cluster)] {
-            [None, None] => TrustDomain::of_cluster(cluster, clusterset).is_ok_and(|own| own == *domain),
+            [None, None] => {
+                TrustDomain::of_cluster(cluster, clusterset).is_ok_and(|own| own == *domain)
+            }
             allowed => allowed.contains(&Some(domain)),
         }
     }
 
     /// Rejects a trust domain that is federated, or that another cluster has.
     pub fn check_domain_is_free(&self, cluster: &ClusterId, domain: &TrustDomain) -> Outcome {
-        let other =
-            self.clusters.values().find(|other| other.trust_domain == *domain && other.id != *cluster);
+        let other = self
+            .clusters
+            .values()
+            .find(|other| other.trust_domain == *domain && other.id != *cluster);
         if let Some(owner) = other {
             return Err(Rejection::TrustDomainTaken {
                 trust_domain: domain.clone(),
@@ -37,7 +44,9 @@ impl State {
             });
         }
         if self.relationships.contains_key(domain) {
-            return Err(Rejection::TrustDomainFederated { trust_domain: domain.clone() });
+            return Err(Rejection::TrustDomainFederated {
+                trust_domain: domain.clone(),
+            });
         }
         Ok(())
     }
@@ -46,10 +55,16 @@ impl State {
     pub(super) fn check_domain_change(&self, cluster: &ClusterId, domain: &TrustDomain) -> Outcome {
         // Servers of earlier sets accept the change, and all servers must reach the same state.
         if self.command_set >= ASSIGNED_DOMAINS_COMMAND_SET
-            && self.clusters.get(cluster).is_some_and(|present| present.trust_domain != *domain)
+            && self
+                .clusters
+                .get(cluster)
+                .is_some_and(|present| present.trust_domain != *domain)
             && self.assigned_domains.get(cluster) != Some(domain)
         {
-            return Err(Rejection::NotOwner { cluster: cluster.clone(), trust_domain: domain.clone() });
+            return Err(Rejection::NotOwner {
+                cluster: cluster.clone(),
+                trust_domain: domain.clone(),
+            });
         }
         Ok(())
     }
@@ -65,7 +80,10 @@ impl State {
         match token {
             None => self.set_assigned_domain(cluster, domain.clone()),
             Some(hash) => {
-                self.tokens.get_mut(hash).ok_or(Rejection::UnknownToken)?.trust_domain = Some(domain.clone());
+                self.tokens
+                    .get_mut(hash)
+                    .ok_or(Rejection::UnknownToken)?
+                    .trust_domain = Some(domain.clone());
             }
         }
         Ok(())
@@ -73,7 +91,8 @@ impl State {
 
     /// Also ends an earlier assignment of `domain` to another cluster.
     pub(super) fn set_assigned_domain(&mut self, cluster: &ClusterId, domain: TrustDomain) {
-        self.assigned_domains.retain(|_, assigned| *assigned != domain);
+        self.assigned_domains
+            .retain(|_, assigned| *assigned != domain);
         self.assigned_domains.insert(cluster.clone(), domain);
     }
 }

@@ -35,10 +35,15 @@ impl PendingRecord {
             Self::IfChanged(agent(&export.cluster), change)
         };
         match command {
-            Command::Configure { vips } if state.vip_ranges == *vips || state.next_vip > 0 => Self::None,
+            Command::Configure { vips } if state.vip_ranges == *vips || state.next_vip > 0 => {
+                Self::None
+            }
             Command::Configure { .. } => Self::IfAccepted(Actor::Servers, Change::VipsConfigured),
             Command::RegisterCluster(Registration { cluster, .. })
-            | Command::OpenSession { registration: Registration { cluster, .. }, .. }
+            | Command::OpenSession {
+                registration: Registration { cluster, .. },
+                ..
+            }
             | Command::RenewLease { cluster, .. } => {
                 Self::IfChanged(agent(cluster), Change::ClusterRegistered)
             }
@@ -46,17 +51,41 @@ impl PendingRecord {
             Command::PutExport { export, .. } => of_export(export),
             Command::PatchExport { patch, .. } => of_export(&patch.export),
             Command::RaiseCommandSet { .. } => Self::None,
-            Command::RemoveExport { cluster, service, .. } => {
-                Self::IfChanged(agent(cluster), Change::ExportRemoved { service: service.clone() })
-            }
-            Command::PutBundle { cluster, bundle, .. } => {
+            Command::RemoveExport {
+                cluster, service, ..
+            } => Self::IfChanged(
+                agent(cluster),
+                Change::ExportRemoved {
+                    service: service.clone(),
+                },
+            ),
+            Command::PutBundle {
+                cluster, bundle, ..
+            } => {
                 let (trust_domain, sequence) = (bundle.trust_domain.clone(), bundle.sequence);
-                Self::IfChanged(agent(cluster), Change::BundlePublished { trust_domain, sequence })
+                Self::IfChanged(
+                    agent(cluster),
+                    Change::BundlePublished {
+                        trust_domain,
+                        sequence,
+                    },
+                )
             }
             Command::CreateToken { hash, .. } if state.tokens.contains_key(hash) => Self::None,
-            Command::CreateToken { cluster, expires, by, .. } => {
+            Command::CreateToken {
+                cluster,
+                expires,
+                by,
+                ..
+            } => {
                 let actor = by.clone().map_or(Actor::NotRecorded, Actor::Operator);
-                Self::IfAccepted(actor, Change::TokenCreated { cluster: cluster.clone(), expires: *expires })
+                Self::IfAccepted(
+                    actor,
+                    Change::TokenCreated {
+                        cluster: cluster.clone(),
+                        expires: *expires,
+                    },
+                )
             }
             Command::RedeemToken { hash, cluster, .. } => match state.tokens.get(hash) {
                 Some(token) if token.used_by.is_none() => {
@@ -65,15 +94,25 @@ impl PendingRecord {
                 _ => Self::None,
             },
             Command::Rotate { cluster, .. } if !state.clusters.contains_key(cluster) => Self::None,
-            Command::Rotate { cluster, without, by, .. } => {
+            Command::Rotate {
+                cluster,
+                without,
+                by,
+                ..
+            } => {
                 let skipped = without.iter().cloned().collect();
                 Self::IfAccepted(
                     Actor::Operator(by.clone()),
-                    Change::RotationRequested { cluster: cluster.clone(), skipped },
+                    Change::RotationRequested {
+                        cluster: cluster.clone(),
+                        skipped,
+                    },
                 )
             }
             Command::AbortRotation { cluster, by } => {
-                let change = Change::RotationAborted { cluster: cluster.clone() };
+                let change = Change::RotationAborted {
+                    cluster: cluster.clone(),
+                };
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
             }
             Command::ConfirmTrust { .. }
@@ -82,68 +121,157 @@ impl PendingRecord {
             Command::RevokeToken { hash, by } => match state.tokens.get(hash) {
                 Some(token) => Self::IfAccepted(
                     Actor::Operator(by.clone()),
-                    Change::TokenRevoked { cluster: token.cluster.clone() },
+                    Change::TokenRevoked {
+                        cluster: token.cluster.clone(),
+                    },
                 ),
                 None => Self::None,
             },
-            Command::AssignTrustDomain { cluster, trust_domain, by, .. } => {
+            Command::AssignTrustDomain {
+                cluster,
+                trust_domain,
+                by,
+                ..
+            } => {
                 let (cluster, trust_domain) = (cluster.clone(), trust_domain.clone());
-                let change = Change::TrustDomainAssigned { cluster, trust_domain };
+                let change = Change::TrustDomainAssigned {
+                    cluster,
+                    trust_domain,
+                };
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
             }
-            Command::Revoke { trust_domain, what, lifted, by } => {
-                let is_revoked =
-                    state.revoked.get(trust_domain).is_some_and(|revoked| revoked.contains(what));
+            Command::Revoke {
+                trust_domain,
+                what,
+                lifted,
+                by,
+            } => {
+                let is_revoked = state
+                    .revoked
+                    .get(trust_domain)
+                    .is_some_and(|revoked| revoked.contains(what));
                 if is_revoked != *lifted {
                     return Self::None;
                 }
                 let (trust_domain, what, lifted) = (trust_domain.clone(), what.clone(), *lifted);
-                Self::IfAccepted(Actor::Operator(by.clone()), Change::Revoked { trust_domain, what, lifted })
+                Self::IfAccepted(
+                    Actor::Operator(by.clone()),
+                    Change::Revoked {
+                        trust_domain,
+                        what,
+                        lifted,
+                    },
+                )
             }
-            Command::Federate { trust_domain, relationship, by, .. } => {
-                let (trust_domain, endpoint) = (trust_domain.clone(), relationship.endpoint.to_string());
-                Self::IfAccepted(Actor::Operator(by.clone()), Change::Federated { trust_domain, endpoint })
+            Command::Federate {
+                trust_domain,
+                relationship,
+                by,
+                ..
+            } => {
+                let (trust_domain, endpoint) =
+                    (trust_domain.clone(), relationship.endpoint.to_string());
+                Self::IfAccepted(
+                    Actor::Operator(by.clone()),
+                    Change::Federated {
+                        trust_domain,
+                        endpoint,
+                    },
+                )
             }
             Command::EndRelationship { trust_domain, by } => {
-                let change = Change::FederationEnded { trust_domain: trust_domain.clone() };
+                let change = Change::FederationEnded {
+                    trust_domain: trust_domain.clone(),
+                };
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
             }
             Command::PutFederatedBundle { bundle } => {
                 let (trust_domain, sequence) = (bundle.trust_domain.clone(), bundle.sequence);
-                Self::IfChanged(Actor::Servers, Change::BundlePublished { trust_domain, sequence })
+                Self::IfChanged(
+                    Actor::Servers,
+                    Change::BundlePublished {
+                        trust_domain,
+                        sequence,
+                    },
+                )
             }
-            Command::Drain { cluster, to, by, .. }
-            | Command::StartDrain { cluster, scope: DrainScope::Cluster, to, by, .. } => {
-                let change = Change::DrainRequested { cluster: cluster.clone(), to: *to };
+            Command::Drain {
+                cluster, to, by, ..
+            }
+            | Command::StartDrain {
+                cluster,
+                scope: DrainScope::Cluster,
+                to,
+                by,
+                ..
+            } => {
+                let change = Change::DrainRequested {
+                    cluster: cluster.clone(),
+                    to: *to,
+                };
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
             }
-            Command::StartDrain { cluster, scope, to, by, .. } => {
-                let change =
-                    Change::PartialDrainRequested { cluster: cluster.clone(), scope: scope.clone(), to: *to };
+            Command::StartDrain {
+                cluster,
+                scope,
+                to,
+                by,
+                ..
+            } => {
+                let change = Change::PartialDrainRequested {
+                    cluster: cluster.clone(),
+                    scope: scope.clone(),
+                    to: *to,
+                };
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
             }
-            Command::AbortDrain { cluster, scope, service, failed_share, .. } => {
+            Command::AbortDrain {
+                cluster,
+                scope,
+                service,
+                failed_share,
+                ..
+            } => {
                 let (cluster, scope, service) = (cluster.clone(), scope.clone(), service.clone());
-                let change = Change::DrainAborted { cluster, scope, service, failed_share: *failed_share };
+                let change = Change::DrainAborted {
+                    cluster,
+                    scope,
+                    service,
+                    failed_share: *failed_share,
+                };
                 Self::IfAccepted(Actor::Servers, change)
             }
             Command::GrantHost { host, grants, by } => {
-                let change =
-                    Change::HostGranted { host: host.clone(), clusters: grants.keys().cloned().collect() };
+                let change = Change::HostGranted {
+                    host: host.clone(),
+                    clusters: grants.keys().cloned().collect(),
+                };
                 Self::IfChanged(Actor::Operator(by.clone()), change)
             }
-            Command::DrainGateway { cluster, gateway, to, by, .. } => {
-                let change =
-                    Change::GatewayDrainRequested { cluster: cluster.clone(), gateway: *gateway, to: *to };
+            Command::DrainGateway {
+                cluster,
+                gateway,
+                to,
+                by,
+                ..
+            } => {
+                let change = Change::GatewayDrainRequested {
+                    cluster: cluster.clone(),
+                    gateway: *gateway,
+                    to: *to,
+                };
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
             }
             Command::RemoveCluster { cluster, by } => {
-                let change = Change::ClusterRemoved { cluster: cluster.clone() };
+                let change = Change::ClusterRemoved {
+                    cluster: cluster.clone(),
+                };
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
             }
-            Command::RecordOperation { by, operation } => {
-                Self::IfAccepted(Actor::Operator(by.clone()), Change::ServerOperation(operation.clone()))
-            }
+            Command::RecordOperation { by, operation } => Self::IfAccepted(
+                Actor::Operator(by.clone()),
+                Change::ServerOperation(operation.clone()),
+            ),
         }
     }
 }
@@ -159,14 +287,18 @@ impl State {
     pub(super) fn record(&mut self, at: UnixMillis, pending: PendingRecord, changed: &[ItemKey]) {
         let revision = self.revision;
         match pending {
-            PendingRecord::IfAccepted(actor, change) => self.audit.record(revision, at, actor, change),
+            PendingRecord::IfAccepted(actor, change) => {
+                self.audit.record(revision, at, actor, change)
+            }
             PendingRecord::IfChanged(actor, change) if !changed.is_empty() => {
                 self.audit.record(revision, at, actor, change);
             }
             PendingRecord::ExpiredLeases => {
                 for key in changed {
                     if let ItemKey::Cluster(cluster) = key {
-                        let change = Change::LeaseExpired { cluster: cluster.clone() };
+                        let change = Change::LeaseExpired {
+                            cluster: cluster.clone(),
+                        };
                         self.audit.record(revision, at, Actor::Servers, change);
                     }
                 }

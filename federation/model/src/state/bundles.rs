@@ -22,7 +22,10 @@ impl State {
     ) -> Outcome {
         if owner.trust_domain != new.trust_domain {
             let (cluster, trust_domain) = (owner.id.clone(), new.trust_domain.clone());
-            return Err(Rejection::NotOwner { cluster, trust_domain });
+            return Err(Rejection::NotOwner {
+                cluster,
+                trust_domain,
+            });
         }
         check_bounds(new)?;
         match self.bundles.get(&new.trust_domain) {
@@ -32,7 +35,12 @@ impl State {
         }
         self.advance_rotation_by_owner(at, new);
         // Drop the fields that only the servers set.
-        let bundle = Bundle { rotation: None, revoked: BTreeSet::new(), federated: false, ..new.clone() };
+        let bundle = Bundle {
+            rotation: None,
+            revoked: BTreeSet::new(),
+            federated: false,
+            ..new.clone()
+        };
         self.bundles.insert(new.trust_domain.clone(), bundle);
         changed.push(ItemKey::Bundle(new.trust_domain.clone()));
         Ok(())
@@ -46,29 +54,52 @@ impl State {
         bootstrap: Option<&Bundle>,
         changed: &mut Vec<ItemKey>,
     ) -> Outcome {
-        if let Some(owner) = self.clusters.values().find(|cluster| &cluster.trust_domain == domain) {
+        if let Some(owner) = self
+            .clusters
+            .values()
+            .find(|cluster| &cluster.trust_domain == domain)
+        {
             let (trust_domain, owner) = (domain.clone(), owner.id.clone());
-            return Err(Rejection::TrustDomainTaken { trust_domain, owner });
+            return Err(Rejection::TrustDomainTaken {
+                trust_domain,
+                owner,
+            });
         }
         if !self.relationships.contains_key(domain) {
-            check_limits(&[("federated trust domains", self.relationships.len() + 1, MAX_RELATIONSHIPS)])?;
+            check_limits(&[(
+                "federated trust domains",
+                self.relationships.len() + 1,
+                MAX_RELATIONSHIPS,
+            )])?;
         }
         if let Some(bundle) = bootstrap {
             check_bounds(bundle)?;
             // Sequence 0: any bundle from the endpoint replaces the operator's one (SPIFFE Federation section 4.2).
-            let bundle = Bundle::new(domain.clone(), bundle.authorities.clone(), 0, bundle.refresh_hint);
+            let bundle = Bundle::new(
+                domain.clone(),
+                bundle.authorities.clone(),
+                0,
+                bundle.refresh_hint,
+            );
             self.bundles.insert(domain.clone(), bundle);
         }
-        self.relationships.insert(domain.clone(), relationship.clone());
+        self.relationships
+            .insert(domain.clone(), relationship.clone());
         // Report the change even without a bundle, to wake the task that fetches it.
         changed.push(ItemKey::Bundle(domain.clone()));
         Ok(())
     }
 
     /// Ends the federation: identities of the trust domain are no longer trusted.
-    pub(super) fn end_relationship(&mut self, domain: &TrustDomain, changed: &mut Vec<ItemKey>) -> Outcome {
+    pub(super) fn end_relationship(
+        &mut self,
+        domain: &TrustDomain,
+        changed: &mut Vec<ItemKey>,
+    ) -> Outcome {
         if self.relationships.remove(domain).is_none() {
-            return Err(Rejection::NotFederated { trust_domain: domain.clone() });
+            return Err(Rejection::NotFederated {
+                trust_domain: domain.clone(),
+            });
         }
         if self.bundles.remove(domain).is_some() {
             changed.push(ItemKey::Bundle(domain.clone()));
@@ -78,13 +109,24 @@ impl State {
 
     /// Stores a fetched bundle. One without a sequence always replaces the present one. With a sequence it must be
     /// newer, because it may be an old copy or a replay (SPIFFE Federation section 4.2).
-    pub(super) fn put_federated_bundle(&mut self, new: &Bundle, changed: &mut Vec<ItemKey>) -> Outcome {
+    pub(super) fn put_federated_bundle(
+        &mut self,
+        new: &Bundle,
+        changed: &mut Vec<ItemKey>,
+    ) -> Outcome {
         let domain = &new.trust_domain;
         if !self.relationships.contains_key(domain) {
-            return Err(Rejection::NotFederated { trust_domain: domain.clone() });
+            return Err(Rejection::NotFederated {
+                trust_domain: domain.clone(),
+            });
         }
         check_bounds(new)?;
-        let bundle = Bundle::new(domain.clone(), new.authorities.clone(), new.sequence, new.refresh_hint);
+        let bundle = Bundle::new(
+            domain.clone(),
+            new.authorities.clone(),
+            new.sequence,
+            new.refresh_hint,
+        );
         match self.bundles.get(domain) {
             Some(present) if *present == bundle => return Ok(()),
             Some(present) if bundle.sequence > 0 && present.sequence >= bundle.sequence => {
@@ -99,15 +141,32 @@ impl State {
 }
 
 fn check_bounds(bundle: &Bundle) -> Outcome {
-    let largest = bundle.authorities.iter().map(|a| a.0.len()).max().unwrap_or(0);
+    let largest = bundle
+        .authorities
+        .iter()
+        .map(|a| a.0.len())
+        .max()
+        .unwrap_or(0);
     check_limits(&[
-        ("CA certificates", bundle.authorities.len(), MAX_CA_CERTIFICATES),
-        ("bytes of a CA certificate", largest, MAX_CA_CERTIFICATE_BYTES),
+        (
+            "CA certificates",
+            bundle.authorities.len(),
+            MAX_CA_CERTIFICATES,
+        ),
+        (
+            "bytes of a CA certificate",
+            largest,
+            MAX_CA_CERTIFICATE_BYTES,
+        ),
         ("retired CAs", bundle.retired.len(), MAX_RETIRED),
     ])
 }
 
 fn stale(new: &Bundle, present: &Bundle) -> Rejection {
     let trust_domain = new.trust_domain.clone();
-    Rejection::StaleBundle { trust_domain, given: new.sequence, present: present.sequence }
+    Rejection::StaleBundle {
+        trust_domain,
+        given: new.sequence,
+        present: present.sequence,
+    }
 }

@@ -40,7 +40,10 @@ pub struct Position {
 impl Position {
     /// The position after all changes of `revision`.
     pub fn end_of(revision: Revision) -> Self {
-        Self { revision, number: u32::MAX }
+        Self {
+            revision,
+            number: u32::MAX,
+        }
     }
 
     /// The revision of the change.
@@ -142,12 +145,19 @@ pub struct ChangeLogTail {
 impl ChangeLog {
     /// An empty log for at most `capacity` changes. It starts at `now`.
     pub fn new(capacity: usize, now: Revision) -> Self {
-        Self { capacity, complete_after: now, list: SharedMap::new(), positions: SharedMap::new() }
+        Self {
+            capacity,
+            complete_after: now,
+            list: SharedMap::new(),
+            positions: SharedMap::new(),
+        }
     }
 
     /// Continues a log from the `tail` in a snapshot taken at `now`. Without a tail it starts at `now`.
     pub fn resume(capacity: usize, now: Revision, tail: Option<ChangeLogTail>) -> Self {
-        let Some(tail) = tail else { return Self::new(capacity, now) };
+        let Some(tail) = tail else {
+            return Self::new(capacity, now);
+        };
         let mut this = Self::new(capacity, tail.complete_after);
         for (position, change) in tail.changes {
             this.put(position, change);
@@ -163,25 +173,37 @@ impl ChangeLog {
     /// The last `most` changes.
     pub fn tail(&self, most: usize) -> ChangeLogTail {
         let left_out = self.list.len().saturating_sub(most);
-        let last_left_out = left_out.checked_sub(1).and_then(|last| self.list.iter().nth(last));
-        let complete_after = last_left_out.map_or(self.complete_after, |(position, _)| position.revision);
+        let last_left_out = left_out
+            .checked_sub(1)
+            .and_then(|last| self.list.iter().nth(last));
+        let complete_after =
+            last_left_out.map_or(self.complete_after, |(position, _)| position.revision);
         let kept = self.list.iter().skip(left_out);
         ChangeLogTail {
             complete_after,
-            changes: kept.map(|(position, change)| (*position, change.clone())).collect(),
+            changes: kept
+                .map(|(position, change)| (*position, change.clone()))
+                .collect(),
         }
     }
 
     /// Records the changes of one log entry, applied at `at`.
     pub fn record(&mut self, revision: Revision, at: UnixMillis, applied: Applied) {
-        let Applied { changed, previous_exports, changed_endpoints, outcomes: _ } = applied;
+        let Applied {
+            changed,
+            previous_exports,
+            changed_endpoints,
+            outcomes: _,
+        } = applied;
         for (number, (index, key)) in (0u32..).zip(changed.into_iter().enumerate()) {
             let viewers = match &key {
                 // All clusters can see these.
                 ItemKey::Cluster(_) | ItemKey::Bundle(_) => PastViewers::All,
-                ItemKey::Vip(service) => {
-                    past_viewers(previous_exports.iter().filter(|export| &export.service == service))
-                }
+                ItemKey::Vip(service) => past_viewers(
+                    previous_exports
+                        .iter()
+                        .filter(|export| &export.service == service),
+                ),
                 ItemKey::Export(service, cluster) => past_viewers(
                     previous_exports
                         .iter()
@@ -193,7 +215,15 @@ impl ChangeLog {
                 history.record(revision, changed);
                 history
             });
-            self.put(Position { revision, number }, Change { key, at, viewers, endpoints });
+            self.put(
+                Position { revision, number },
+                Change {
+                    key,
+                    at,
+                    viewers,
+                    endpoints,
+                },
+            );
         }
     }
 
@@ -214,7 +244,11 @@ impl ChangeLog {
         }
         self.list.insert(position, change);
         while self.list.len() > self.capacity {
-            let Some((first, key)) = self.list.iter().next().map(|(at, change)| (*at, change.key.clone()))
+            let Some((first, key)) = self
+                .list
+                .iter()
+                .next()
+                .map(|(at, change)| (*at, change.key.clone()))
             else {
                 return;
             };
@@ -229,17 +263,27 @@ impl ChangeLog {
         if position < Position::end_of(self.complete_after) {
             return None;
         }
-        Some(self.list.after(Bound::Excluded(&position)).map(|(position, change)| (*position, change)))
+        Some(
+            self.list
+                .after(Bound::Excluded(&position))
+                .map(|(position, change)| (*position, change)),
+        )
     }
 
     /// The keys changed after `cursor`; `None` if the log starts later.
     pub fn since(&self, cursor: Revision) -> Option<BTreeSet<&ItemKey>> {
-        Some(self.after(Position::end_of(cursor))?.map(|(_, change)| change.key()).collect())
+        Some(
+            self.after(Position::end_of(cursor))?
+                .map(|(_, change)| change.key())
+                .collect(),
+        )
     }
 }
 
 fn past_viewers<'a>(exports: impl Iterator<Item = &'a Arc<Export>>) -> PastViewers {
-    exports.map(|export| PastViewers::of(export)).fold(PastViewers::None, PastViewers::and)
+    exports
+        .map(|export| PastViewers::of(export))
+        .fold(PastViewers::None, PastViewers::and)
 }
 
 #[cfg(test)]

@@ -14,11 +14,15 @@ use crate::shared_map::SharedMap;
 impl State {
     /// The drains of clusters, and then those of services and zones.
     pub fn all_drains(&self) -> impl Iterator<Item = (&ClusterId, &DrainScope, &Drain)> {
-        let whole = self.drains.iter().map(|(cluster, drain)| (cluster, &DrainScope::Cluster, drain));
-        let partial = self
-            .partial_drains
+        let whole = self
+            .drains
             .iter()
-            .flat_map(|(cluster, drains)| drains.iter().map(move |(scope, drain)| (cluster, scope, drain)));
+            .map(|(cluster, drain)| (cluster, &DrainScope::Cluster, drain));
+        let partial = self.partial_drains.iter().flat_map(|(cluster, drains)| {
+            drains
+                .iter()
+                .map(move |(scope, drain)| (cluster, scope, drain))
+        });
         whole.chain(partial)
     }
 
@@ -37,19 +41,26 @@ impl State {
     /// Starts `drain` from the present traffic of the scope.
     fn put_drain(&mut self, cluster: &ClusterId, scope: &DrainScope, mut drain: Drain) -> Outcome {
         if !self.clusters.contains_key(cluster) {
-            return Err(Rejection::UnknownCluster { cluster: cluster.clone() });
+            return Err(Rejection::UnknownCluster {
+                cluster: cluster.clone(),
+            });
         }
         let present = self.find_drain(cluster, scope);
         // The traffic in the cluster's record is as old as the last log entry.
-        drain.from = present.map(|present| present.current(drain.at).traffic(drain.at)).unwrap_or_default();
+        drain.from = present
+            .map(|present| present.current(drain.at).traffic(drain.at))
+            .unwrap_or_default();
         if *scope == DrainScope::Cluster {
             self.drains.insert(cluster.clone(), drain);
             return Ok(());
         }
-        let count =
-            self.partial_drains.get(cluster).map_or(0, BTreeMap::len) + usize::from(present.is_none());
+        let count = self.partial_drains.get(cluster).map_or(0, BTreeMap::len)
+            + usize::from(present.is_none());
         check_limits(&[("drained services and zones", count, MAX_PARTIAL_DRAINS)])?;
-        self.partial_drains.entry(cluster.clone()).or_default().insert(scope.clone(), drain);
+        self.partial_drains
+            .entry(cluster.clone())
+            .or_default()
+            .insert(scope.clone(), drain);
         Ok(())
     }
 
@@ -81,9 +92,15 @@ impl State {
             .find_drain(cluster, scope)
             .is_some_and(|drain| drain.at == started_at && drain.to != Traffic::ALL)
         {
-            return Err(Rejection::NoDrain { cluster: cluster.clone() });
+            return Err(Rejection::NoDrain {
+                cluster: cluster.clone(),
+            });
         }
-        self.put_drain(cluster, scope, Drain::new(at, 0, Traffic::ALL, Traffic::ALL))
+        self.put_drain(
+            cluster,
+            scope,
+            Drain::new(at, 0, Traffic::ALL, Traffic::ALL),
+        )
     }
 
     /// Applies `Command::Drain`. Its check must stay as it is, so that old log entries keep their result.
@@ -99,14 +116,25 @@ impl State {
             let mut services = self.services_only_in(cluster);
             if let Some(first) = services.next().cloned() {
                 let (cluster, services) = (cluster.clone(), 1 + services.count() as u64);
-                return Err(Rejection::LastExporter { cluster, services, first });
+                return Err(Rejection::LastExporter {
+                    cluster,
+                    services,
+                    first,
+                });
             }
         }
-        self.put_drain(cluster, &DrainScope::Cluster, Drain::new(at, duration_ms, Traffic::ALL, to))
+        self.put_drain(
+            cluster,
+            &DrainScope::Cluster,
+            Drain::new(at, duration_ms, Traffic::ALL, to),
+        )
     }
 
     /// Services that a caller reaches only in `cluster`. Disconnected and drained clusters are ignored.
-    fn services_only_in<'a>(&'a self, cluster: &'a ClusterId) -> impl Iterator<Item = &'a ServiceId> {
+    fn services_only_in<'a>(
+        &'a self,
+        cluster: &'a ClusterId,
+    ) -> impl Iterator<Item = &'a ServiceId> {
         let clusters: SharedMap<ClusterId, Cluster> = self.clusters.clone().into_iter().collect();
         let remains = move |other: &&Cluster| {
             let to = self.drains.get(&other.id).map(|drain| drain.to);
@@ -115,16 +143,21 @@ impl State {
         self.exports.iter().filter_map(move |(service, exporters)| {
             let export = exporters.get(cluster).filter(|export| export.ready() > 0)?;
             let ready = exporters.values().filter(|export| export.ready() > 0);
-            let others: Vec<&Cluster> =
-                ready.filter_map(|export| clusters.get(&export.cluster)).filter(remains).collect();
+            let others: Vec<&Cluster> = ready
+                .filter_map(|export| clusters.get(&export.cluster))
+                .filter(remains)
+                .collect();
             if others.iter().any(|other| !other.has_no_inbound()) {
                 return None;
             }
             let drained = clusters.get(cluster)?;
             let depends_on_it = |caller: &Cluster| {
-                let reaches =
-                    |to: &Cluster| to.id == caller.id || !to.paths_from(caller, &clusters).is_empty();
-                export.visible_to(&caller.id) && reaches(drained) && !others.iter().copied().any(reaches)
+                let reaches = |to: &Cluster| {
+                    to.id == caller.id || !to.paths_from(caller, &clusters).is_empty()
+                };
+                export.visible_to(&caller.id)
+                    && reaches(drained)
+                    && !others.iter().copied().any(reaches)
             };
             clusters.values().any(depends_on_it).then_some(service)
         })
@@ -137,25 +170,38 @@ impl State {
             *drain = drain.current(at);
             is_active(drain, at)
         };
-        let drained: BTreeSet<ClusterId> =
-            self.drains.keys().chain(self.partial_drains.keys()).cloned().collect();
+        let drained: BTreeSet<ClusterId> = self
+            .drains
+            .keys()
+            .chain(self.partial_drains.keys())
+            .cloned()
+            .collect();
         self.drains.retain(|_, drain| advance(drain));
         self.partial_drains.retain(|_, drains| {
             drains.retain(|_, drain| advance(drain));
             !drains.is_empty()
         });
         for id in drained {
-            let Some(cluster) = self.clusters.get_mut(&id) else { continue };
+            let Some(cluster) = self.clusters.get_mut(&id) else {
+                continue;
+            };
             let whole = self.drains.get(&id);
             let partial = self.partial_drains.get(&id).into_iter().flatten();
-            let all = whole.map(|drain| (&DrainScope::Cluster, drain)).into_iter().chain(partial.clone());
+            let all = whole
+                .map(|drain| (&DrainScope::Cluster, drain))
+                .into_iter()
+                .chain(partial.clone());
             let closing = all.filter(|(_, drain)| drain.closes_at().is_some_and(|time| time <= at));
             let closing: BTreeSet<_> = closing.map(|(scope, _)| scope.clone()).collect();
             let traffic = whole.map(|drain| drain.traffic(at)).unwrap_or_default();
-            let parts: BTreeMap<_, _> =
-                partial.map(|(scope, drain)| (scope.clone(), drain.traffic(at))).collect();
-            if (traffic, &parts, &closing) != (cluster.traffic, &cluster.partial_traffic, &cluster.closing) {
-                (cluster.traffic, cluster.partial_traffic, cluster.closing) = (traffic, parts, closing);
+            let parts: BTreeMap<_, _> = partial
+                .map(|(scope, drain)| (scope.clone(), drain.traffic(at)))
+                .collect();
+            if (traffic, &parts, &closing)
+                != (cluster.traffic, &cluster.partial_traffic, &cluster.closing)
+            {
+                (cluster.traffic, cluster.partial_traffic, cluster.closing) =
+                    (traffic, parts, closing);
                 changed.push(ItemKey::Cluster(id));
             }
         }

@@ -12,21 +12,43 @@ use crate::rejection::Rejection;
 
 impl State {
     /// The export that a patch results in.
-    pub(super) fn patched(&self, base: Generation, patch: &ExportPatch) -> Result<Export, Rejection> {
-        let Export { service, cluster, generation, .. } = &patch.export;
+    pub(super) fn patched(
+        &self,
+        base: Generation,
+        patch: &ExportPatch,
+    ) -> Result<Export, Rejection> {
+        let Export {
+            service,
+            cluster,
+            generation,
+            ..
+        } = &patch.export;
         let present = self.export(service, cluster);
         // A repeated command finds its own result.
-        let applicable = present.filter(|present| [base, *generation].contains(&present.generation));
+        let applicable =
+            present.filter(|present| [base, *generation].contains(&present.generation));
         applicable
             .and_then(|present| patch.apply(present))
-            .ok_or_else(|| stale(service, base, present.map_or(Generation(0), |present| present.generation)))
+            .ok_or_else(|| {
+                stale(
+                    service,
+                    base,
+                    present.map_or(Generation(0), |present| present.generation),
+                )
+            })
     }
 
     /// The endpoints in which the present version of an export differs from `old`. `None` if a watcher cannot patch `old`, because
     /// it may not have seen it, or a version has no list.
     pub(super) fn changed_endpoints(&self, old: &Export) -> Option<Vec<EndpointId>> {
-        let new = self.export(&old.service, &old.cluster).filter(|new| new.scope == old.scope)?;
-        Some(old.endpoint_list.as_ref()?.changed(new.endpoint_list.as_ref()?))
+        let new = self
+            .export(&old.service, &old.cluster)
+            .filter(|new| new.scope == old.scope)?;
+        Some(
+            old.endpoint_list
+                .as_ref()?
+                .changed(new.endpoint_list.as_ref()?),
+        )
     }
 
     pub(super) fn put_export(
@@ -42,14 +64,18 @@ impl State {
         if let Some(present) = present.filter(|p| p.generation > new.generation) {
             return Err(stale(&new.service, new.generation, present.generation));
         }
-        let withdrawn = self.sessions.get(&new.cluster).map(|session| &session.withdrawn);
+        let withdrawn = self
+            .sessions
+            .get(&new.cluster)
+            .map(|session| &session.withdrawn);
         if present.is_none()
             && let Some(until) = withdrawn.and_then(|withdrawn| withdrawn.until(&new.service))
             && until >= new.generation
         {
             return Err(stale(&new.service, new.generation, until));
         }
-        let gets_vip = new.kind == ExportKind::ClusterSetIp && !self.vips.contains_key(&new.service);
+        let gets_vip =
+            new.kind == ExportKind::ClusterSetIp && !self.vips.contains_key(&new.service);
         if gets_vip {
             self.assign_vip(&new.service)?;
         }
@@ -59,10 +85,18 @@ impl State {
         }
         let first_seen = present.map_or(at, |p| p.first_seen);
         let unchanged = present.is_some_and(|p| p.same_content(new));
-        let recovery =
-            present.map(|p| p.recovery.observe_endpoints(p.ready(), new.ready(), at)).unwrap_or_default();
+        let recovery = present
+            .map(|p| p.recovery.observe_endpoints(p.ready(), new.ready(), at))
+            .unwrap_or_default();
         let exporters = self.exports.get_or_insert_with(&new.service, BTreeMap::new);
-        exporters.insert(new.cluster.clone(), Arc::new(Export { first_seen, recovery, ..new.clone() }));
+        exporters.insert(
+            new.cluster.clone(),
+            Arc::new(Export {
+                first_seen,
+                recovery,
+                ..new.clone()
+            }),
+        );
         if !unchanged {
             // List the VIP first, so that importers get the address before the service. Its visibility depends on the
             // scope of the exports.
@@ -84,14 +118,19 @@ impl State {
         previous_exports: &mut Vec<Arc<Export>>,
     ) -> Outcome {
         let present = self.export(service, cluster).cloned();
-        if let Some(present) = present.as_ref().filter(|present| present.generation > generation) {
+        if let Some(present) = present
+            .as_ref()
+            .filter(|present| present.generation > generation)
+        {
             return Err(stale(service, generation, present.generation));
         }
         // Record the withdrawal even if the export is missing: the export command may still arrive.
         if let Some(session) = self.sessions.get_mut(cluster) {
             session.withdrawn.record(service, generation);
         }
-        let Some(present) = present else { return Ok(()) };
+        let Some(present) = present else {
+            return Ok(());
+        };
         if let Some(exporters) = self.exports.get_mut(service) {
             exporters.remove(cluster);
             if exporters.is_empty() {
@@ -106,5 +145,9 @@ impl State {
 }
 
 fn stale(service: &ServiceId, given: Generation, present: Generation) -> Rejection {
-    Rejection::StaleGeneration { service: service.clone(), given, present }
+    Rejection::StaleGeneration {
+        service: service.clone(),
+        given,
+        present,
+    }
 }

@@ -18,9 +18,14 @@ impl State {
         changed: &mut Vec<ItemKey>,
     ) -> Outcome {
         for id in grants.keys() {
-            let cluster =
-                self.clusters.get(id).ok_or_else(|| Rejection::UnknownCluster { cluster: id.clone() })?;
-            let count = cluster.host_grants.len() + usize::from(!cluster.host_grants.contains_key(host));
+            let cluster = self
+                .clusters
+                .get(id)
+                .ok_or_else(|| Rejection::UnknownCluster {
+                    cluster: id.clone(),
+                })?;
+            let count =
+                cluster.host_grants.len() + usize::from(!cluster.host_grants.contains_key(host));
             check_limits(&[("granted hosts of a cluster", count, MAX_GLOBAL_HOSTS)])?;
         }
         for (id, cluster) in &mut self.clusters {

@@ -13,28 +13,44 @@ impl State {
         let mut violations = Vec::new();
         for export in self.exports() {
             if !self.clusters.contains_key(&export.cluster) {
-                violations.push(format!("export of {} has no registered cluster", export.service));
+                violations.push(format!(
+                    "export of {} has no registered cluster",
+                    export.service
+                ));
             }
             if export.kind == ExportKind::ClusterSetIp && !self.vips.contains_key(&export.service) {
                 violations.push(format!("exported service {} has no VIP", export.service));
             }
         }
-        let addresses: BTreeSet<_> = self.vips.values().chain(&self.free_vips).map(|vip| vip.v4).collect();
+        let addresses: BTreeSet<_> = self
+            .vips
+            .values()
+            .chain(&self.free_vips)
+            .map(|vip| vip.v4)
+            .collect();
         let known = self.vips.len() + self.free_vips.len();
         if addresses.len() != known {
             violations.push("two services share a VIP".to_owned());
         }
         if known != self.next_vip as usize {
-            violations.push(format!("{} VIPs were assigned, but there are {known}", self.next_vip));
+            violations.push(format!(
+                "{} VIPs were assigned, but there are {known}",
+                self.next_vip
+            ));
+        }
+        for service in self.unused_vips.keys().filter(|service| {
+            self.exports.contains_key(*service) || !self.vips.contains_key(*service)
+        }) {
+            violations.push(format!(
+                "{service} is exported or has no VIP, but is listed as unused"
+            ));
         }
         for service in self
-            .unused_vips
-            .keys()
-            .filter(|service| self.exports.contains_key(*service) || !self.vips.contains_key(*service))
+            .exports
+            .iter()
+            .filter(|(_, by_cluster)| by_cluster.is_empty())
+            .map(|(s, _)| s)
         {
-            violations.push(format!("{service} is exported or has no VIP, but is listed as unused"));
-        }
-        for service in self.exports.iter().filter(|(_, by_cluster)| by_cluster.is_empty()).map(|(s, _)| s) {
             violations.push(format!("service {service} has no export"));
         }
         let domains: BTreeSet<_> = self.clusters.values().map(|c| &c.trust_domain).collect();
@@ -45,11 +61,19 @@ impl State {
             if !self.clusters.contains_key(cluster) {
                 violations.push(format!("session of {cluster} has no registered cluster"));
             }
-            for service in session.withdrawn.services().filter(|s| self.export(s, cluster).is_some()) {
-                violations.push(format!("export of {service} by {cluster} is both there and withdrawn"));
+            for service in session
+                .withdrawn
+                .services()
+                .filter(|s| self.export(s, cluster).is_some())
+            {
+                violations.push(format!(
+                    "export of {service} by {cluster} is both there and withdrawn"
+                ));
             }
             if session.withdrawn.len() > MAX_WITHDRAWN {
-                violations.push(format!("the session of {cluster} has too many withdrawn services"));
+                violations.push(format!(
+                    "the session of {cluster} has too many withdrawn services"
+                ));
             }
         }
         for domain in self.relationships.keys().filter(|d| domains.contains(d)) {
@@ -62,11 +86,19 @@ impl State {
         for domain in self.rotations.keys().filter(|d| !domains.contains(d)) {
             violations.push(format!("the rotation of {domain} has no cluster"));
         }
-        let drains = self.drains.keys().chain(self.partial_drains.keys()).chain(self.gateway_drains.keys());
+        let drains = self
+            .drains
+            .keys()
+            .chain(self.partial_drains.keys())
+            .chain(self.gateway_drains.keys());
         for cluster in drains.filter(|cluster| !self.clusters.contains_key(cluster)) {
             violations.push(format!("the drained cluster {cluster} does not exist"));
         }
-        for cluster in self.failover_inputs.keys().filter(|cluster| !self.clusters.contains_key(cluster)) {
+        for cluster in self
+            .failover_inputs
+            .keys()
+            .filter(|cluster| !self.clusters.contains_key(cluster))
+        {
             violations.push(format!("the failover inputs of {cluster} have no cluster"));
         }
         for (cluster, removed) in &self.removed_clusters {

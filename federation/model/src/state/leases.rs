@@ -17,15 +17,27 @@ impl State {
     ) -> Outcome {
         self.check_lease(cluster, instance)?;
         // A late renewal must not take the lease from an agent that opened a newer session.
-        if let Some(session) = self.sessions.get(cluster).filter(|session| &session.instance != instance) {
-            return Err(Rejection::Fenced { cluster: cluster.clone(), present: session.number });
+        if let Some(session) = self
+            .sessions
+            .get(cluster)
+            .filter(|session| &session.instance != instance)
+        {
+            return Err(Rejection::Fenced {
+                cluster: cluster.clone(),
+                present: session.number,
+            });
         }
         let until = self.lease_until(at, cluster);
         let Some(found) = self.clusters.get_mut(cluster) else {
-            return Err(Rejection::UnknownCluster { cluster: cluster.clone() });
+            return Err(Rejection::UnknownCluster {
+                cluster: cluster.clone(),
+            });
         };
         let reconnected = !found.lease.is_held();
-        found.lease = Lease::Held { instance: instance.clone(), until };
+        found.lease = Lease::Held {
+            instance: instance.clone(),
+            until,
+        };
         // Report only reconnects; watchers ignore renewals.
         if reconnected {
             changed.push(ItemKey::Cluster(cluster.clone()));

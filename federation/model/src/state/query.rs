@@ -36,7 +36,11 @@ impl State {
     /// Whether no batch was applied yet. The state is then unknown rather than empty.
     #[must_use]
     pub fn is_pristine(&self) -> bool {
-        self.incarnation == Incarnation(0) && Self { revision: self.revision, ..Self::default() } == *self
+        self.incarnation == Incarnation(0)
+            && Self {
+                revision: self.revision,
+                ..Self::default()
+            } == *self
     }
 
     /// The audit log.
@@ -71,13 +75,23 @@ impl State {
 
     /// The session number of a cluster; after its removal, that of its last session. Zero before the first.
     pub fn session_number(&self, cluster: &ClusterId) -> SessionNumber {
-        let last = || self.removed_clusters.get(cluster).map(|removed| removed.session);
-        self.sessions.get(cluster).map(|session| session.number).or_else(last).unwrap_or(SessionNumber(0))
+        let last = || {
+            self.removed_clusters
+                .get(cluster)
+                .map(|removed| removed.session)
+        };
+        self.sessions
+            .get(cluster)
+            .map(|session| session.number)
+            .or_else(last)
+            .unwrap_or(SessionNumber(0))
     }
 
     /// All exports, by service and exporter.
     pub fn exports(&self) -> impl Iterator<Item = &Export> {
-        self.exports.values().flat_map(|exporters| exporters.values().map(AsRef::as_ref))
+        self.exports
+            .values()
+            .flat_map(|exporters| exporters.values().map(AsRef::as_ref))
     }
 
     /// One cluster's export of one service.
@@ -87,7 +101,9 @@ impl State {
 
     /// All bundles, by trust domain, with rotation, revocations and federation.
     pub fn bundles(&self) -> impl Iterator<Item = Bundle> {
-        self.bundles.values().map(|bundle| self.with_server_fields(bundle))
+        self.bundles
+            .values()
+            .map(|bundle| self.with_server_fields(bundle))
     }
 
     /// CA rotations in progress, by trust domain.
@@ -96,7 +112,10 @@ impl State {
     }
 
     /// Clusters that have not confirmed the current step of a rotation.
-    pub fn pending_clusters<'a>(&'a self, rotation: &'a Rotation) -> impl Iterator<Item = &'a Cluster> {
+    pub fn pending_clusters<'a>(
+        &'a self,
+        rotation: &'a Rotation,
+    ) -> impl Iterator<Item = &'a Cluster> {
         rotation.pending_clusters(&self.clusters)
     }
 
@@ -127,9 +146,15 @@ impl State {
 
     /// Whether a rotation waits until `cluster` confirms revision `applied`.
     pub fn awaits_confirmation(&self, cluster: &ClusterId, applied: Revision) -> bool {
-        let mut started = self.rotations.values().filter(|rotation| rotation.since <= applied);
-        started
-            .any(|rotation| rotation.pending_clusters(&self.clusters).any(|pending| &pending.id == cluster))
+        let mut started = self
+            .rotations
+            .values()
+            .filter(|rotation| rotation.since <= applied);
+        started.any(|rotation| {
+            rotation
+                .pending_clusters(&self.clusters)
+                .any(|pending| &pending.id == cluster)
+        })
     }
 
     /// The removal of a cluster, if it was ever removed.
@@ -138,10 +163,22 @@ impl State {
     }
 
     fn with_server_fields(&self, bundle: &Bundle) -> Bundle {
-        let rotation = self.rotations.get(&bundle.trust_domain).map(|rotation| rotation.progress);
-        let revoked = self.revoked.get(&bundle.trust_domain).cloned().unwrap_or_default();
+        let rotation = self
+            .rotations
+            .get(&bundle.trust_domain)
+            .map(|rotation| rotation.progress);
+        let revoked = self
+            .revoked
+            .get(&bundle.trust_domain)
+            .cloned()
+            .unwrap_or_default();
         let federated = self.relationships.contains_key(&bundle.trust_domain);
-        Bundle { rotation, revoked, federated, ..bundle.clone() }
+        Bundle {
+            rotation,
+            revoked,
+            federated,
+            ..bundle.clone()
+        }
     }
 
     /// The bundle of a trust domain, as published by its owner.
@@ -183,23 +220,29 @@ impl State {
     pub fn visible(&self, cluster: &ClusterId, key: &ItemKey) -> Option<Item> {
         match key {
             ItemKey::Cluster(id) => self.clusters.get(id).cloned().map(Item::Cluster),
-            ItemKey::Bundle(domain) => {
-                self.bundles.get(domain).map(|bundle| Item::Bundle(self.with_server_fields(bundle)))
-            }
+            ItemKey::Bundle(domain) => self
+                .bundles
+                .get(domain)
+                .map(|bundle| Item::Bundle(self.with_server_fields(bundle))),
             ItemKey::Vip(service) => {
                 let vip = self.vips.get(service)?;
-                self.service_visible(cluster, service).then(|| Item::Vip(service.clone(), *vip))
+                self.service_visible(cluster, service)
+                    .then(|| Item::Vip(service.clone(), *vip))
             }
             ItemKey::Export(service, exporter) => {
                 let export = self.export(service, exporter)?;
-                export.visible_to(cluster).then(|| Item::Export(Arc::clone(export)))
+                export
+                    .visible_to(cluster)
+                    .then(|| Item::Export(Arc::clone(export)))
             }
         }
     }
 
     /// All items that `cluster` may see, sorted by key.
     pub fn snapshot_for(&self, cluster: &ClusterId) -> Vec<Item> {
-        self.keys_after(None).filter_map(|key| self.visible(cluster, &key)).collect()
+        self.keys_after(None)
+            .filter_map(|key| self.visible(cluster, &key))
+            .collect()
     }
 
     /// The keys of all items after `key`, sorted; all keys for `None`.
@@ -225,34 +268,55 @@ impl State {
             None | Some(Cluster(_) | Bundle(_) | Vip(_)) => (None, Bound::Unbounded),
             Some(Export(service, cluster)) => (Some((service, cluster)), Bound::Excluded(service)),
         };
-        let clusters = clusters.into_iter().flat_map(|after| self.clusters.range((after, Bound::Unbounded)));
-        let bundles = bundles.into_iter().flat_map(|after| self.bundles.range((after, Bound::Unbounded)));
+        let clusters = clusters
+            .into_iter()
+            .flat_map(|after| self.clusters.range((after, Bound::Unbounded)));
+        let bundles = bundles
+            .into_iter()
+            .flat_map(|after| self.bundles.range((after, Bound::Unbounded)));
         let vips = vips.into_iter().flat_map(|after| self.vips.after(after));
         let begun = begun.into_iter().flat_map(|(service, cluster)| {
             let exporters = self.exports.get(service).into_iter();
             exporters.flat_map(move |all| all.range((Bound::Excluded(cluster), Bound::Unbounded)))
         });
-        let exports = self.exports.after(exports).flat_map(|(_, exporters)| exporters);
-        let exports =
-            begun.chain(exports).map(|(_, export)| Export(export.service.clone(), export.cluster.clone()));
+        let exports = self
+            .exports
+            .after(exports)
+            .flat_map(|(_, exporters)| exporters);
+        let exports = begun
+            .chain(exports)
+            .map(|(_, export)| Export(export.service.clone(), export.cluster.clone()));
         let clusters = clusters.map(|(id, _)| Cluster(id.clone()));
         let bundles = bundles.map(|(domain, _)| Bundle(domain.clone()));
-        clusters.chain(bundles).chain(vips.map(|(service, _)| Vip(service.clone()))).chain(exports)
+        clusters
+            .chain(bundles)
+            .chain(vips.map(|(service, _)| Vip(service.clone())))
+            .chain(exports)
     }
 
     /// The exports of one service, by exporter.
     pub fn exports_of(&self, service: &ServiceId) -> impl Iterator<Item = &Export> {
-        self.exports.get(service).into_iter().flat_map(|exporters| exporters.values().map(AsRef::as_ref))
+        self.exports
+            .get(service)
+            .into_iter()
+            .flat_map(|exporters| exporters.values().map(AsRef::as_ref))
     }
 
     /// All clusters and bundles, with the exports of `services`.
     pub fn view_of<'a>(&self, services: impl IntoIterator<Item = &'a ServiceId>) -> FederationView {
-        let exporters =
-            |service: &ServiceId| Some((service.clone(), Arc::new(self.exports.get(service)?.clone())));
+        let exporters = |service: &ServiceId| {
+            Some((
+                service.clone(),
+                Arc::new(self.exports.get(service)?.clone()),
+            ))
+        };
         FederationView {
             revision: self.revision,
             clusters: self.clusters.clone().into_iter().collect(),
-            bundles: self.bundles().map(|bundle| (bundle.trust_domain.clone(), bundle)).collect(),
+            bundles: self
+                .bundles()
+                .map(|bundle| (bundle.trust_domain.clone(), bundle))
+                .collect(),
             exports: services.into_iter().filter_map(exporters).collect(),
             ..FederationView::default()
         }

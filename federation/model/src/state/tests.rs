@@ -53,8 +53,13 @@ impl Machine {
 
     fn apply(&mut self, command: Command) -> Applied {
         let revision = Revision(self.state.revision().0 + 1);
-        let applied =
-            self.state.apply(revision, &Batch { at: UnixMillis(self.now), commands: vec![command] });
+        let applied = self.state.apply(
+            revision,
+            &Batch {
+                at: UnixMillis(self.now),
+                commands: vec![command],
+            },
+        );
         assert_eq!(self.state.revision(), revision);
         assert_eq!(self.state.violations(), Vec::<String>::new());
         assert_eq!(applied.outcomes.len(), 1);
@@ -73,8 +78,20 @@ impl Machine {
         let before = self.state.clone();
         let applied = self.apply(command);
         assert_eq!(applied.changed, []);
-        assert_eq!(State { revision: self.state.revision(), now: self.state.now(), ..before }, self.state);
-        applied.outcomes.into_iter().next().and_then(Result::err).expect("the command was not rejected")
+        assert_eq!(
+            State {
+                revision: self.state.revision(),
+                now: self.state.now(),
+                ..before
+            },
+            self.state
+        );
+        applied
+            .outcomes
+            .into_iter()
+            .next()
+            .and_then(Result::err)
+            .expect("the command was not rejected")
     }
 
     fn put(&mut self, export: Export) -> Vec<ItemKey> {
@@ -87,11 +104,17 @@ fn register(name: &str, agent: u8) -> Command {
 }
 
 fn renew(name: &str, agent: u8) -> Command {
-    Command::RenewLease { cluster: cluster(name), instance: instance(agent) }
+    Command::RenewLease {
+        cluster: cluster(name),
+        instance: instance(agent),
+    }
 }
 
 fn export(cluster: &str, service: &str, generation: u64) -> Export {
-    Export { generation: Generation(generation), ..testing::export(cluster, &format!("demo/{service}")) }
+    Export {
+        generation: Generation(generation),
+        ..testing::export(cluster, &format!("demo/{service}"))
+    }
 }
 
 fn put(agent: u8, export: Export) -> Command {
@@ -100,7 +123,11 @@ fn put(agent: u8, export: Export) -> Command {
 
 fn put_in(session: u64, agent: u8, export: Export) -> Command {
     let session = SessionNumber(session);
-    Command::PutExport { instance: instance(agent), session, export: Box::new(export) }
+    Command::PutExport {
+        instance: instance(agent),
+        session,
+        export: Box::new(export),
+    }
 }
 
 fn remove(cluster_name: &str, service_name: &str, generation: u64) -> Command {
@@ -119,13 +146,23 @@ fn remove_in(session: u64, cluster_name: &str, service_name: &str, generation: u
 
 fn put_bundle_in(session: u64, from: &str, bundle: Bundle) -> Command {
     let session = SessionNumber(session);
-    Command::PutBundle { cluster: cluster(from), instance: instance(1), session, bundle }
+    Command::PutBundle {
+        cluster: cluster(from),
+        instance: instance(1),
+        session,
+        bundle,
+    }
 }
 
 /// Opens a session.
 fn open(name: &str, agent: u8, session: u64, stream: u64) -> Command {
     let (session, stream) = (SessionNumber(session), StreamId(stream));
-    Command::OpenSession { session, stream, registration_seq: 0, registration: registration(name, agent) }
+    Command::OpenSession {
+        session,
+        stream,
+        registration_seq: 0,
+        registration: registration(name, agent),
+    }
 }
 
 fn only(names: &[&str]) -> ExportScope {
@@ -138,7 +175,10 @@ fn first_batch_sets_the_incarnation() {
     state.skip_to(Revision(3));
     assert_eq!(state.incarnation(), Incarnation(0));
     for (revision, at) in [(4, 70), (5, 80)] {
-        let batch = Batch { at: UnixMillis(at), commands: vec![register("east", 1)] };
+        let batch = Batch {
+            at: UnixMillis(at),
+            commands: vec![register("east", 1)],
+        };
         state.apply(Revision(revision), &batch);
         assert_eq!(state.incarnation(), Incarnation(70));
     }
@@ -146,7 +186,10 @@ fn first_batch_sets_the_incarnation() {
 
 #[test]
 fn old_state_keeps_incarnation_zero() {
-    let mut machine = Machine { now: 5, ..Machine::default() };
+    let mut machine = Machine {
+        now: 5,
+        ..Machine::default()
+    };
     machine.accept(register("east", 1));
     assert_eq!(machine.state.incarnation(), Incarnation(5));
     let mut old = serde_json::to_value(&machine.state).unwrap();

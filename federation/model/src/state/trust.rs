@@ -43,9 +43,13 @@ impl State {
         let domain = self.domain_of(cluster)?;
         for skipped in without {
             let found = self.clusters.get(skipped);
-            let found = found.ok_or_else(|| Rejection::UnknownCluster { cluster: skipped.clone() })?;
+            let found = found.ok_or_else(|| Rejection::UnknownCluster {
+                cluster: skipped.clone(),
+            })?;
             if found.lease.is_held() {
-                return Err(Rejection::ClusterAlive { cluster: skipped.clone() });
+                return Err(Rejection::ClusterAlive {
+                    cluster: skipped.clone(),
+                });
             }
         }
         if let Some(rotation) = self.rotations.get_mut(&domain) {
@@ -57,9 +61,16 @@ impl State {
             return Ok(());
         }
         // A command repeated after the end of the rotation must not start another one.
-        let present = self.bundles.get(&domain).map_or(0, |bundle| bundle.sequence);
+        let present = self
+            .bundles
+            .get(&domain)
+            .map_or(0, |bundle| bundle.sequence);
         if present != sequence {
-            return Err(Rejection::StaleBundle { trust_domain: domain, given: sequence, present });
+            return Err(Rejection::StaleBundle {
+                trust_domain: domain,
+                given: sequence,
+                present,
+            });
         }
         let rotation = Rotation::new(Step::Requested, self.revision, at, without.clone());
         self.rotations.insert(domain.clone(), rotation);
@@ -76,19 +87,38 @@ impl State {
     ) -> Outcome {
         let domain = self.domain_of(cluster)?;
         let Some(rotation) = self.rotations.get_mut(&domain) else {
-            return Err(Rejection::NoRotation { trust_domain: domain });
+            return Err(Rejection::NoRotation {
+                trust_domain: domain,
+            });
         };
         match rotation.progress {
-            Progress { step: Step::Requested, .. } => {
+            Progress {
+                step: Step::Requested,
+                ..
+            } => {
                 self.rotations.remove(&domain);
             }
-            Progress { step: Step::Retiring | Step::Removed, .. } => {
-                return Err(Rejection::RotationTooFar { trust_domain: domain });
+            Progress {
+                step: Step::Retiring | Step::Removed,
+                ..
+            } => {
+                return Err(Rejection::RotationTooFar {
+                    trust_domain: domain,
+                });
             }
             // It was already aborted.
-            Progress { target: RotationTarget::Old, .. } => return Ok(()),
-            Progress { target: RotationTarget::New, .. } => {
-                let aborted = Progress { step: Step::Distributed, target: RotationTarget::Old };
+            Progress {
+                target: RotationTarget::Old,
+                ..
+            } => return Ok(()),
+            Progress {
+                target: RotationTarget::New,
+                ..
+            } => {
+                let aborted = Progress {
+                    step: Step::Distributed,
+                    target: RotationTarget::Old,
+                };
                 rotation.start_step(aborted, self.revision, at);
             }
         }
@@ -104,7 +134,11 @@ impl State {
         applied: Revision,
     ) -> Outcome {
         self.check_lease(cluster, instance)?;
-        for rotation in self.rotations.values_mut().filter(|rotation| rotation.since <= applied) {
+        for rotation in self
+            .rotations
+            .values_mut()
+            .filter(|rotation| rotation.since <= applied)
+        {
             rotation.confirmed.insert(cluster.clone());
         }
         Ok(())
@@ -113,17 +147,26 @@ impl State {
     /// Advances a rotation if the owner publishes the bundle that the present step requires.
     pub(super) fn advance_rotation_by_owner(&mut self, at: UnixMillis, bundle: &Bundle) {
         let domain = &bundle.trust_domain;
-        let step = self.rotations.get(domain).map(|rotation| rotation.progress.step);
+        let step = self
+            .rotations
+            .get(domain)
+            .map(|rotation| rotation.progress.step);
         match (step, bundle.incoming) {
             (None | Some(Step::Requested | Step::Removed), Some(_)) => {
-                let skipped =
-                    self.rotations.remove(domain).map(|rotation| rotation.skipped).unwrap_or_default();
+                let skipped = self
+                    .rotations
+                    .remove(domain)
+                    .map(|rotation| rotation.skipped)
+                    .unwrap_or_default();
                 let rotation = Rotation::new(Step::Announced, self.revision, at, skipped);
                 self.rotations.insert(domain.clone(), rotation);
             }
             (Some(Step::Retiring), None) => {
                 if let Some(rotation) = self.rotations.get_mut(domain) {
-                    let removed = Progress { step: Step::Removed, ..rotation.progress };
+                    let removed = Progress {
+                        step: Step::Removed,
+                        ..rotation.progress
+                    };
                     rotation.start_step(removed, self.revision, at);
                 }
             }
@@ -142,19 +185,31 @@ impl State {
             let by_owner = matches!(rotation.progress.step, Step::Requested | Step::Retiring);
             !by_owner && rotation.pending_clusters(&self.clusters).next().is_none()
         };
-        let ready: Vec<TrustDomain> =
-            self.rotations.iter().filter(|(_, r)| ready(r)).map(|(domain, _)| domain.clone()).collect();
+        let ready: Vec<TrustDomain> = self
+            .rotations
+            .iter()
+            .filter(|(_, r)| ready(r))
+            .map(|(domain, _)| domain.clone())
+            .collect();
         for domain in ready {
-            let Some(rotation) = self.rotations.get_mut(&domain) else { continue };
+            let Some(rotation) = self.rotations.get_mut(&domain) else {
+                continue;
+            };
             let change = match rotation.next() {
                 Some(progress) => {
                     rotation.start_step(progress, self.revision, at);
                     let step = progress.step.name().to_owned();
-                    Change::RotationAdvanced { trust_domain: domain.clone(), step }
+                    Change::RotationAdvanced {
+                        trust_domain: domain.clone(),
+                        step,
+                    }
                 }
                 None => {
                     self.rotations.remove(&domain);
-                    Change::RotationAdvanced { trust_domain: domain.clone(), step: "over".to_owned() }
+                    Change::RotationAdvanced {
+                        trust_domain: domain.clone(),
+                        step: "over".to_owned(),
+                    }
                 }
             };
             self.audit.record(self.revision, at, Actor::Servers, change);
@@ -174,7 +229,11 @@ impl State {
         if !lifted && !revoked.contains(what) {
             check_limits(&[("revocations", revoked.len() + 1, MAX_REVOKED)])?;
         }
-        let changes = if lifted { revoked.remove(what) } else { revoked.insert(what.clone()) };
+        let changes = if lifted {
+            revoked.remove(what)
+        } else {
+            revoked.insert(what.clone())
+        };
         if revoked.is_empty() {
             self.revoked.remove(domain);
         }
@@ -195,7 +254,9 @@ impl State {
     ) -> Outcome {
         let session = self.session_number(cluster);
         let Some(removed) = self.clusters.remove(cluster) else {
-            return Err(Rejection::UnknownCluster { cluster: cluster.clone() });
+            return Err(Rejection::UnknownCluster {
+                cluster: cluster.clone(),
+            });
         };
         self.sessions.remove(cluster);
         self.assigned_domains.remove(cluster);
@@ -203,9 +264,19 @@ impl State {
         self.partial_drains.remove(cluster);
         self.gateway_drains.remove(cluster);
         self.failover_inputs.remove(cluster);
-        self.removed_clusters.insert(cluster.clone(), RemovedCluster { at, rejoined: false, session });
+        self.removed_clusters.insert(
+            cluster.clone(),
+            RemovedCluster {
+                at,
+                rejoined: false,
+                session,
+            },
+        );
         self.tokens.retain(|_, token| &token.cluster != cluster);
-        let exported = self.exports.values().filter_map(|exporters| exporters.get(cluster).cloned());
+        let exported = self
+            .exports
+            .values()
+            .filter_map(|exporters| exporters.get(cluster).cloned());
         let exported: Vec<Arc<Export>> = exported.collect();
         for export in exported {
             self.remove_export(cluster, &export.service, export.generation, changed, before)?;
@@ -221,14 +292,20 @@ impl State {
     /// Rejects commands from a removed cluster until it joins again.
     pub(super) fn check_membership(&self, cluster: &ClusterId) -> Outcome {
         match self.removed_clusters.get(cluster) {
-            Some(removed) if !removed.rejoined => Err(Rejection::ClusterRemoved { cluster: cluster.clone() }),
+            Some(removed) if !removed.rejoined => Err(Rejection::ClusterRemoved {
+                cluster: cluster.clone(),
+            }),
             _ => Ok(()),
         }
     }
 
     fn domain_of(&self, cluster: &ClusterId) -> Result<TrustDomain, Rejection> {
         let found: Option<&Cluster> = self.clusters.get(cluster);
-        let unknown = || Rejection::UnknownCluster { cluster: cluster.clone() };
-        found.map(|found| found.trust_domain.clone()).ok_or_else(unknown)
+        let unknown = || Rejection::UnknownCluster {
+            cluster: cluster.clone(),
+        };
+        found
+            .map(|found| found.trust_domain.clone())
+            .ok_or_else(unknown)
     }
 }

@@ -26,8 +26,17 @@ impl State {
 
     /// Takes the VIPs back of services that were unused for `keep_ms`. The time starts when this is first called after
     /// the last export was withdrawn.
-    pub(super) fn release_unused_vips(&mut self, at: UnixMillis, keep_ms: u64, changed: &mut Vec<ItemKey>) {
-        for service in self.vips.keys().filter(|service| !self.exports.contains_key(*service)) {
+    pub(super) fn release_unused_vips(
+        &mut self,
+        at: UnixMillis,
+        keep_ms: u64,
+        changed: &mut Vec<ItemKey>,
+    ) {
+        for service in self
+            .vips
+            .keys()
+            .filter(|service| !self.exports.contains_key(*service))
+        {
             self.unused_vips.entry(service.clone()).or_insert(at);
         }
         let mut due: Vec<(UnixMillis, ServiceId)> = self
@@ -50,15 +59,18 @@ impl State {
         if available > capacity / 2 {
             return None;
         }
-        let missing = (capacity / RESERVE_DIVISOR).max(1).saturating_sub(available);
+        let missing = (capacity / RESERVE_DIVISOR)
+            .max(1)
+            .saturating_sub(available);
         let mut unused_since: Vec<_> = self.unused_vips.values().collect();
         unused_since.sort_unstable();
         if let Some(newest) = unused_since.into_iter().take(missing).next_back() {
             return Some(now.since(*newest).min(keep_ms));
         }
         // The command records since when a VIP is unused. VIPs with the same time can only be released together.
-        let lacks_time =
-            |service| !self.exports.contains_key(service) && !self.unused_vips.contains_key(service);
+        let lacks_time = |service| {
+            !self.exports.contains_key(service) && !self.unused_vips.contains_key(service)
+        };
         self.vips.keys().any(lacks_time).then_some(keep_ms)
     }
 
@@ -69,6 +81,8 @@ impl State {
 
     /// Whether a service has a VIP and no export.
     pub fn has_unused_vips(&self) -> bool {
-        self.vips.keys().any(|service| !self.exports.contains_key(service))
+        self.vips
+            .keys()
+            .any(|service| !self.exports.contains_key(service))
     }
 }

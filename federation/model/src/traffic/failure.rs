@@ -35,7 +35,11 @@ impl TrafficStats {
 
     /// Which kind of failure makes this traffic unhealthy, and whether most of it fails.
     pub fn failure(&self) -> Option<(Cause, bool)> {
-        let of_connections = judge(Cause::ConnectionsFail, self.failed_connections, self.connections);
+        let of_connections = judge(
+            Cause::ConnectionsFail,
+            self.failed_connections,
+            self.connections,
+        );
         if of_connections.is_some() || self.failed_requests < MIN_FAILURES {
             return of_connections;
         }
@@ -70,25 +74,66 @@ mod tests {
             failed_connections,
             ..TrafficStats::default()
         };
-        let requests =
-            |failed_requests, requests| TrafficStats { requests, failed_requests, ..connections(0, 1) };
+        let requests = |failed_requests, requests| TrafficStats {
+            requests,
+            failed_requests,
+            ..connections(0, 1)
+        };
         for (stats, expected, failed_share) in [
             (TrafficStats::default(), None, None),
-            (TrafficStats { failed_attempts: 1, ..connections(0, 1) }, None, Some(0)),
+            (
+                TrafficStats {
+                    failed_attempts: 1,
+                    ..connections(0, 1)
+                },
+                None,
+                Some(0),
+            ),
             // The client may have given up, or the next target may answer just now.
-            (TrafficStats { failed_attempts: 1, ..connections(0, 0) }, None, None),
+            (
+                TrafficStats {
+                    failed_attempts: 1,
+                    ..connections(0, 0)
+                },
+                None,
+                None,
+            ),
             (connections(0, 9), None, Some(0)),
-            (connections(1, 1), Some((Cause::ConnectionsFail, true)), Some(1_000)),
+            (
+                connections(1, 1),
+                Some((Cause::ConnectionsFail, true)),
+                Some(1_000),
+            ),
             // The first attempt of a client, and its successful retry.
-            (connections(1, 2), Some((Cause::ConnectionsFail, false)), Some(500)),
-            (connections(5, 9), Some((Cause::ConnectionsFail, true)), Some(555)),
-            (connections(1, 10), Some((Cause::ConnectionsFail, false)), Some(100)),
+            (
+                connections(1, 2),
+                Some((Cause::ConnectionsFail, false)),
+                Some(500),
+            ),
+            (
+                connections(5, 9),
+                Some((Cause::ConnectionsFail, true)),
+                Some(555),
+            ),
+            (
+                connections(1, 10),
+                Some((Cause::ConnectionsFail, false)),
+                Some(100),
+            ),
             (connections(1, 100), None, Some(10)),
             (requests(1, 1), None, Some(1_000)),
             (requests(5, 9), Some((Cause::RequestsFail, true)), Some(555)),
-            (requests(5, 100), Some((Cause::RequestsFail, false)), Some(50)),
+            (
+                requests(5, 100),
+                Some((Cause::RequestsFail, false)),
+                Some(50),
+            ),
         ] {
-            assert_eq!((stats.failure(), stats.failed_share()), (expected, failed_share), "{stats:?}");
+            assert_eq!(
+                (stats.failure(), stats.failed_share()),
+                (expected, failed_share),
+                "{stats:?}"
+            );
         }
     }
 }

@@ -12,7 +12,9 @@ impl Latencies {
     /// Creates a histogram from its buckets, in any order.
     pub fn from_buckets(buckets: impl IntoIterator<Item = (u8, u32)>) -> Self {
         let mut latencies = Self::default();
-        buckets.into_iter().for_each(|(bucket, count)| latencies.add_bucket(bucket, count));
+        buckets
+            .into_iter()
+            .for_each(|(bucket, count)| latencies.add_bucket(bucket, count));
         latencies
     }
 
@@ -28,7 +30,9 @@ impl Latencies {
 
     /// Adds all counts of another histogram.
     pub fn add(&mut self, other: &Self) {
-        other.buckets().for_each(|(bucket, count)| self.add_bucket(bucket, count));
+        other
+            .buckets()
+            .for_each(|(bucket, count)| self.add_bucket(bucket, count));
     }
 
     /// The latency in microseconds that `percent` of the calls do not exceed; `None` without calls.
@@ -40,20 +44,29 @@ impl Latencies {
             passed += u64::from(*count);
             passed >= wanted
         };
-        self.buckets().find(reaches).map(|(bucket, _)| middle(bucket))
+        self.buckets()
+            .find(reaches)
+            .map(|(bucket, _)| middle(bucket))
     }
 
     /// The 50th, 95th and 99th percentile.
     pub fn percentiles(&self) -> Option<[u32; 3]> {
-        Some([self.percentile(50)?, self.percentile(95)?, self.percentile(99)?])
+        Some([
+            self.percentile(50)?,
+            self.percentile(95)?,
+            self.percentile(99)?,
+        ])
     }
 
     fn add_bucket(&mut self, bucket: u8, count: u32) {
         match self.0.binary_search_by_key(&bucket, |(bucket, _)| *bucket) {
             _ if count == 0 => {}
-            Ok(at) => {
-                self.0.iter_mut().skip(at).take(1).for_each(|(_, sum)| *sum = sum.saturating_add(count))
-            }
+            Ok(at) => self
+                .0
+                .iter_mut()
+                .skip(at)
+                .take(1)
+                .for_each(|(_, sum)| *sum = sum.saturating_add(count)),
             Err(at) => self.0.insert(at, (bucket, count)),
         }
     }
@@ -100,11 +113,17 @@ mod tests {
 
     #[test]
     fn percentiles_are_exact_to_seven_percent() {
-        for micros in (0..1_000).chain((1_000..10_000_000).step_by(997)).chain([u32::MAX]) {
+        for micros in (0..1_000)
+            .chain((1_000..10_000_000).step_by(997))
+            .chain([u32::MAX])
+        {
             let mut latencies = Latencies::default();
             latencies.record(micros, 1);
             let found = latencies.percentile(50).unwrap();
-            assert!(found.abs_diff(micros) <= micros / 15 + 1, "{micros}: {found}");
+            assert!(
+                found.abs_diff(micros) <= micros / 15 + 1,
+                "{micros}: {found}"
+            );
         }
     }
 
@@ -115,8 +134,9 @@ mod tests {
         fast.record(1_000, 98);
         slow.record(80_000, 2);
         fast.add(&slow);
-        let near =
-            |found: Option<u32>, micros: u32| found.is_some_and(|found| found.abs_diff(micros) < micros / 10);
+        let near = |found: Option<u32>, micros: u32| {
+            found.is_some_and(|found| found.abs_diff(micros) < micros / 10)
+        };
         assert!(near(fast.percentile(50), 1_000) && near(fast.percentile(98), 1_000));
         assert!(near(fast.percentile(99), 80_000));
         assert_eq!(Latencies::from_buckets(fast.buckets()), fast);

@@ -37,7 +37,10 @@ impl Rates {
     }
 
     /// Rounds the sums.
-    #[expect(clippy::cast_possible_truncation, reason = "`as` saturates, and turns NaN into 0")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "`as` saturates, and turns NaN into 0"
+    )]
     pub fn figures(&self) -> Figures {
         Figures {
             per_minute: (self.calls * 10_000.0).round() / 10_000.0,
@@ -60,5 +63,10 @@ impl Figures {
 
 /// The rate of any count within an interval, rounded as by [`Figures::whole_per_minute`].
 pub fn whole_per_minute(count: u32, interval_ms: u32) -> u64 {
-    TrafficStats { requests: count, ..TrafficStats::default() }.figures(interval_ms).whole_per_minute()
+    TrafficStats {
+        requests: count,
+        ..TrafficStats::default()
+    }
+    .figures(interval_ms)
+    .whole_per_minute()
 }

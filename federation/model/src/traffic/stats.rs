@@ -40,10 +40,13 @@ impl TrafficStats {
     pub fn add(&mut self, other: &Self) {
         if self.requests > 0 || other.requests > 0 {
             let ([all, failed], [more, more_failed]) = (self.opaque(), other.opaque());
-            self.opaque_connections = [all.saturating_add(more), failed.saturating_add(more_failed)];
+            self.opaque_connections =
+                [all.saturating_add(more), failed.saturating_add(more_failed)];
         }
         self.connections = self.connections.saturating_add(other.connections);
-        self.failed_connections = self.failed_connections.saturating_add(other.failed_connections);
+        self.failed_connections = self
+            .failed_connections
+            .saturating_add(other.failed_connections);
         self.requests = self.requests.saturating_add(other.requests);
         self.failed_requests = self.failed_requests.saturating_add(other.failed_requests);
         self.failed_attempts = self.failed_attempts.saturating_add(other.failed_attempts);
@@ -61,11 +64,18 @@ impl TrafficStats {
     /// The failed ones of [`Self::calls`].
     pub fn failed_calls(&self) -> u32 {
         let [_, connections] = self.opaque();
-        self.failed_requests.saturating_add(connections).max(self.failed_connections).min(self.calls())
+        self.failed_requests
+            .saturating_add(connections)
+            .max(self.failed_connections)
+            .min(self.calls())
     }
 
     fn opaque(&self) -> [u32; 2] {
-        if self.requests == 0 { [self.connections, self.failed_connections] } else { self.opaque_connections }
+        if self.requests == 0 {
+            [self.connections, self.failed_connections]
+        } else {
+            self.opaque_connections
+        }
     }
 
     /// Rate, errors and latency, if these are the calls within an interval.
@@ -87,9 +97,17 @@ mod tests {
 
     #[test]
     fn sum_counts_the_requests_of_envoys_and_the_connections_of_gateways() {
-        let envoy =
-            TrafficStats { connections: 2, requests: 85, failed_requests: 1, ..TrafficStats::default() };
-        let gateway = TrafficStats { connections: 40, failed_connections: 2, ..TrafficStats::default() };
+        let envoy = TrafficStats {
+            connections: 2,
+            requests: 85,
+            failed_requests: 1,
+            ..TrafficStats::default()
+        };
+        let gateway = TrafficStats {
+            connections: 40,
+            failed_connections: 2,
+            ..TrafficStats::default()
+        };
         for parts in [[&envoy, &gateway, &gateway], [&gateway, &gateway, &envoy]] {
             let mut sum = TrafficStats::default();
             parts.into_iter().for_each(|part| sum.add(part));

@@ -44,22 +44,32 @@ fn items_can_be_removed_in_any_order() {
 #[test]
 fn upsert_replaces_an_item_with_the_same_key() {
     let mut view = full();
-    let export = Export { generation: Generation(2), ..testing::export("east", "demo/echo") };
+    let export = Export {
+        generation: Generation(2),
+        ..testing::export("east", "demo/echo")
+    };
     view.upsert(Item::Export(Arc::new(export)));
     let exporters = view.exports.get(&service()).unwrap();
     assert_eq!(exporters.len(), 2);
-    assert_eq!(exporters[&"east".parse().unwrap()].generation, Generation(2));
+    assert_eq!(
+        exporters[&"east".parse().unwrap()].generation,
+        Generation(2)
+    );
 }
 
 #[test]
 fn view_survives_serialization() {
     let written = serde_json::to_string(&full()).unwrap();
-    assert_eq!(serde_json::from_str::<FederationView>(&written).unwrap(), full());
+    assert_eq!(
+        serde_json::from_str::<FederationView>(&written).unwrap(),
+        full()
+    );
 }
 
 #[test]
 fn view_saved_by_an_earlier_release_lacks_fields() {
-    let lacks = |saved: &serde_json::Value| FederationView::deserialize(saved).unwrap().lacks_fields;
+    let lacks =
+        |saved: &serde_json::Value| FederationView::deserialize(saved).unwrap().lacks_fields;
     let mut saved = serde_json::to_value(FederationView::default()).unwrap();
     assert!(!lacks(&saved));
     saved.as_object_mut().unwrap().remove("lacks_connectivity");

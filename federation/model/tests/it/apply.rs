@@ -17,7 +17,8 @@ fn cluster() -> impl Strategy<Value = ClusterId> {
 }
 
 fn trust_domain() -> impl Strategy<Value = TrustDomain> {
-    select(vec!["east.lab", "south.lab", "west.lab", "new.lab"]).prop_map(|name| name.parse().unwrap())
+    select(vec!["east.lab", "south.lab", "west.lab", "new.lab"])
+        .prop_map(|name| name.parse().unwrap())
 }
 
 fn instance() -> impl Strategy<Value = InstanceId> {
@@ -30,8 +31,10 @@ fn service() -> impl Strategy<Value = ServiceId> {
 }
 
 fn export() -> impl Strategy<Value = Export> {
-    let scope =
-        prop_oneof![Just(ExportScope::All), btree_set(cluster(), 0..3).prop_map(ExportScope::Clusters),];
+    let scope = prop_oneof![
+        Just(ExportScope::All),
+        btree_set(cluster(), 0..3).prop_map(ExportScope::Clusters),
+    ];
     let kind = prop_oneof![4 => Just(ExportKind::ClusterSetIp), 1 => Just(ExportKind::Headless)];
     // One export in sixteen has too many ports.
     let ports = prop_oneof![15 => 0..3u16, 1 => Just(200)];
@@ -49,12 +52,17 @@ fn export() -> impl Strategy<Value = Export> {
 }
 
 fn tcp(port: u16) -> ServicePort {
-    ServicePort { name: Some(format!("p{port}").parse().unwrap()), ..testing::port(port) }
+    ServicePort {
+        name: Some(format!("p{port}").parse().unwrap()),
+        ..testing::port(port)
+    }
 }
 
 fn registration() -> impl Strategy<Value = Command> {
     // Mostly each cluster's own trust domain.
-    let own = cluster().prop_map(|c| (format!("{c}.lab").parse().unwrap(), c)).boxed();
+    let own = cluster()
+        .prop_map(|c| (format!("{c}.lab").parse().unwrap(), c))
+        .boxed();
     let any = (trust_domain(), cluster()).boxed();
     let registration = (prop_oneof![4 => own, 1 => any], instance())
         .prop_map(|((trust_domain, cluster), instance)| Registration {
@@ -66,7 +74,12 @@ fn registration() -> impl Strategy<Value = Command> {
         .boxed();
     let without_session = registration.clone().prop_map(Command::RegisterCluster);
     let open = (session(), 0..3u64, registration).prop_map(|(session, stream, registration)| {
-        Command::OpenSession { session, stream: StreamId(stream), registration_seq: 0, registration }
+        Command::OpenSession {
+            session,
+            stream: StreamId(stream),
+            registration_seq: 0,
+            registration,
+        }
     });
     prop_oneof![3 => without_session, 1 => open]
 }
@@ -81,8 +94,16 @@ fn session() -> impl Strategy<Value = SessionNumber> {
 
 fn vip_ranges() -> impl Strategy<Value = VipRanges> {
     // 0, 2, 6 and many addresses.
-    select(vec!["10.0.0.0/31", "10.0.0.0/30", "10.0.0.0/29", "10.0.0.0/16"])
-        .prop_map(|v4| VipRanges { v4: v4.parse().unwrap(), ..VipRanges::DEFAULT })
+    select(vec![
+        "10.0.0.0/31",
+        "10.0.0.0/30",
+        "10.0.0.0/29",
+        "10.0.0.0/16",
+    ])
+    .prop_map(|v4| VipRanges {
+        v4: v4.parse().unwrap(),
+        ..VipRanges::DEFAULT
+    })
 }
 
 fn token_hash() -> impl Strategy<Value = TokenHash> {
@@ -91,10 +112,15 @@ fn token_hash() -> impl Strategy<Value = TokenHash> {
 
 fn bundle() -> impl Strategy<Value = Bundle> {
     let incoming = proptest::option::of(Just(CaId([1; 32])));
-    (trust_domain(), 0..20usize, 0..5u64, incoming).prop_map(|(domain, authorities, sequence, incoming)| {
-        let authorities = vec![CaCertificate(vec![0]); authorities];
-        Bundle { incoming, ..Bundle::new(domain, authorities, sequence, 60) }
-    })
+    (trust_domain(), 0..20usize, 0..5u64, incoming).prop_map(
+        |(domain, authorities, sequence, incoming)| {
+            let authorities = vec![CaCertificate(vec![0]); authorities];
+            Bundle {
+                incoming,
+                ..Bundle::new(domain, authorities, sequence, 60)
+            }
+        },
+    )
 }
 
 fn operator() -> Operator {
@@ -121,13 +147,27 @@ fn trust_command() -> impl Strategy<Value = Command> {
 }
 
 fn drain() -> impl Strategy<Value = Command> {
-    let one = (cluster(), select(vec![0, 40, 100]).prop_map(Traffic::percent), 0..3_000u64);
+    let one = (
+        cluster(),
+        select(vec![0, 40, 100]).prop_map(Traffic::percent),
+        0..3_000u64,
+    );
     (one, any::<bool>(), proptest::option::of(1..4u8)).prop_map(
         |((cluster, to, duration_ms), force, gateway_number)| match gateway_number.map(gateway) {
-            None => Command::Drain { cluster, to, duration_ms, force, by: operator() },
-            Some(Gateway { address, .. }) => {
-                Command::DrainGateway { cluster, gateway: address, to, duration_ms, by: operator() }
-            }
+            None => Command::Drain {
+                cluster,
+                to,
+                duration_ms,
+                force,
+                by: operator(),
+            },
+            Some(Gateway { address, .. }) => Command::DrainGateway {
+                cluster,
+                gateway: address,
+                to,
+                duration_ms,
+                by: operator(),
+            },
         },
     )
 }
@@ -165,8 +205,10 @@ fn command() -> impl Strategy<Value = Command> {
 
 /// Batches with any times, because clocks of leaders differ.
 fn batches() -> impl Strategy<Value = Vec<Batch>> {
-    let batch = (0..60_000u64, vec(command(), 0..4))
-        .prop_map(|(at, commands)| Batch { at: UnixMillis(at), commands });
+    let batch = (0..60_000u64, vec(command(), 0..4)).prop_map(|(at, commands)| Batch {
+        at: UnixMillis(at),
+        commands,
+    });
     vec(batch, 1..40)
 }
 

@@ -78,18 +78,31 @@ fn commands(number: u64, stream: &Stream, counter: &mut u64) -> Vec<Command> {
         let generation = Generation(*counter);
         let instance = instance(stream.agent);
         commands.push(match change {
-            Change::Put(service) => {
-                Command::PutExport { instance, session, export: Box::new(export(*service, generation)) }
-            }
+            Change::Put(service) => Command::PutExport {
+                instance,
+                session,
+                export: Box::new(export(*service, generation)),
+            },
             Change::Remove(service) => {
                 let service = format!("demo/s{service}").parse().unwrap();
-                Command::RemoveExport { cluster: cluster(), instance, session, service, generation }
+                Command::RemoveExport {
+                    cluster: cluster(),
+                    instance,
+                    session,
+                    service,
+                    generation,
+                }
             }
             Change::Bundle => {
                 let authorities = vec![CaCertificate(counter.to_be_bytes().to_vec())];
                 let trust_domain = "east.lab".parse().unwrap();
                 let bundle = Bundle::new(trust_domain, authorities, *counter, 1);
-                Command::PutBundle { cluster: cluster(), instance, session, bundle }
+                Command::PutBundle {
+                    cluster: cluster(),
+                    instance,
+                    session,
+                    bundle,
+                }
             }
             Change::Register => open(*counter, Some(format!("r{counter}"))),
         });
@@ -107,7 +120,10 @@ struct Machine {
 impl Machine {
     fn apply(&mut self, command: Command) -> Result<(), Rejection> {
         let revision = Revision(self.state.revision().0 + 1);
-        let batch = Batch { at: UnixMillis(self.now), commands: vec![command] };
+        let batch = Batch {
+            at: UnixMillis(self.now),
+            commands: vec![command],
+        };
         let outcome = self.state.apply(revision, &batch).outcomes.remove(0);
         assert_eq!(self.state.violations(), Vec::<String>::new());
         outcome
@@ -115,8 +131,14 @@ impl Machine {
 
     /// The data of the cluster that watchers see, without its lease.
     fn content(&self) -> (Vec<Export>, Vec<Bundle>, Option<Region>) {
-        let region = self.state.cluster(&cluster()).and_then(|cluster| cluster.region.clone());
-        let exports = self.state.exports().cloned().map(|e| Export { first_seen: UnixMillis(0), ..e });
+        let region = self
+            .state
+            .cluster(&cluster())
+            .and_then(|cluster| cluster.region.clone());
+        let exports = self.state.exports().cloned().map(|e| Export {
+            first_seen: UnixMillis(0),
+            ..e
+        });
         (exports.collect(), self.state.bundles().collect(), region)
     }
 }

@@ -47,7 +47,10 @@ impl ClustersetClock {
         // taken, and a new leader that lags may repeat the time of the previous batch. Both would set the
         // clock back.
         if source == BatchSource::Live && at > self.latest {
-            self.reading = Some(Reading { at: Duration::from_millis(at.0), seen });
+            self.reading = Some(Reading {
+                at: Duration::from_millis(at.0),
+                seen,
+            });
         }
         self.latest = self.latest.max(at);
     }

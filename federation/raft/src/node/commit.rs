@@ -145,10 +145,21 @@ impl Committer {
 
     /// Takes the next group with its origins. Empty if no origin may start another entry.
     fn next_group(&mut self) -> (BTreeSet<Origin>, Vec<Proposal>) {
-        let Self { forwardable, local, in_flight, .. } = self;
-        let limits = SizeLimits { total: ENTRY_BYTES, per_origin: SHARE_BYTES };
-        let may_start =
-            |origin: &Origin| in_flight.get(origin).is_none_or(|entries| *entries < IN_FLIGHT_PER_ORIGIN);
+        let Self {
+            forwardable,
+            local,
+            in_flight,
+            ..
+        } = self;
+        let limits = SizeLimits {
+            total: ENTRY_BYTES,
+            per_origin: SHARE_BYTES,
+        };
+        let may_start = |origin: &Origin| {
+            in_flight
+                .get(origin)
+                .is_none_or(|entries| *entries < IN_FLIGHT_PER_ORIGIN)
+        };
         let mut queues = [forwardable, local];
         if self.local_next {
             queues.reverse();
@@ -164,7 +175,10 @@ impl Committer {
         for origin in &origins {
             *in_flight.entry(origin.clone()).or_default() += 1;
         }
-        (origins, group.into_iter().map(|(_, proposal)| proposal).collect())
+        (
+            origins,
+            group.into_iter().map(|(_, proposal)| proposal).collect(),
+        )
     }
 
     fn finish(&mut self, origins: BTreeSet<Origin>) {
@@ -183,21 +197,31 @@ impl Writer {
     async fn commit(mut self, mut group: Vec<Proposal>) {
         loop {
             let now = Instant::now();
-            let (live, expired): (Vec<_>, Vec<_>) = group.into_iter().partition(|p| p.deadline > now);
+            let (live, expired): (Vec<_>, Vec<_>) =
+                group.into_iter().partition(|p| p.deadline > now);
             for proposal in expired {
                 let waited = now.saturating_duration_since(proposal.created);
                 let _ = proposal.reply.send(Err(ProposeError::NoLeader { waited }));
             }
             group = live;
             // The latest deadline applies, so that a small proposal does not make a large one start again.
-            let (Some(route), Some(deadline)) =
-                (group.first().map(|p| p.route), group.iter().map(|p| p.deadline).max())
-            else {
+            let (Some(route), Some(deadline)) = (
+                group.first().map(|p| p.route),
+                group.iter().map(|p| p.deadline).max(),
+            ) else {
                 return;
             };
-            let commands: Vec<Command> = group.iter().flat_map(|p| p.commands.iter().cloned()).collect();
-            let parts =
-                group.iter().map(|p| Part { origin: p.origin.clone(), commands: p.commands.len() }).collect();
+            let commands: Vec<Command> = group
+                .iter()
+                .flat_map(|p| p.commands.iter().cloned())
+                .collect();
+            let parts = group
+                .iter()
+                .map(|p| Part {
+                    origin: p.origin.clone(),
+                    commands: p.commands.len(),
+                })
+                .collect();
             let request = ProposeRequest { commands, parts };
             let leadership = self.leadership.borrow_and_update().clone();
             match self.attempt(&leadership, request, route, deadline).await {
@@ -211,7 +235,8 @@ impl Writer {
                 Attempt::Retry => {
                     let pause = RETRY_PAUSE.min(deadline.saturating_duration_since(Instant::now()));
                     // A new leader ends the pause. The channel closes when this server stops.
-                    if let Ok(Err(_)) = tokio::time::timeout(pause, self.leadership.changed()).await {
+                    if let Ok(Err(_)) = tokio::time::timeout(pause, self.leadership.changed()).await
+                    {
                         for proposal in group {
                             let _ = proposal.reply.send(Err(ProposeError::Stopped));
                         }
@@ -235,7 +260,9 @@ impl Writer {
             (Some(leader), ProposalRoute::Anywhere) if leader != leadership.me => {
                 self.forward(leader, request, deadline).await
             }
-            (Some(_), _) if self.disk_status.borrow().low => Attempt::Failed(ProposeError::DiskFull),
+            (Some(_), _) if self.disk_status.borrow().low => {
+                Attempt::Failed(ProposeError::DiskFull)
+            }
             (Some(_), _) => self.commit_locally(request.commands, route, deadline).await,
             (None, ProposalRoute::LeaderOnly) => Attempt::Failed(ProposeError::NotLeader),
             (None, ProposalRoute::Anywhere) => Attempt::Retry,
@@ -248,7 +275,10 @@ impl Writer {
         route: ProposalRoute,
         deadline: Instant,
     ) -> Attempt {
-        let batch = Arc::new(Batch { at: self.time.next_batch_time(), commands });
+        let batch = Arc::new(Batch {
+            at: self.time.next_batch_time(),
+            commands,
+        });
         let started = Instant::now();
         let written = tokio::time::timeout_at(deadline, self.raft.client_write(batch)).await;
         if let Ok(Ok(response)) = &written {
@@ -275,12 +305,23 @@ impl Writer {
         }
     }
 
-    async fn forward(&self, leader: ServerId, request: ProposeRequest, deadline: Instant) -> Attempt {
+    async fn forward(
+        &self,
+        leader: ServerId,
+        request: ProposeRequest,
+        deadline: Instant,
+    ) -> Attempt {
         // The call itself allows for the way to the leader.
         let queued_bytes = encoded_len(&request.commands).saturating_mul(IN_FLIGHT);
-        let timeout = FORWARD_TIMEOUT + transfer_time(self.network.round_trips.longest(), queued_bytes);
+        let timeout =
+            FORWARD_TIMEOUT + transfer_time(self.network.round_trips.longest(), queued_bytes);
         let metrics = self.raft.server_metrics();
-        let record = metrics.borrow().membership_config.membership().get_node(&node_id(leader)).cloned();
+        let record = metrics
+            .borrow()
+            .membership_config
+            .membership()
+            .get_node(&node_id(leader))
+            .cloned();
         let mut leadership = self.leadership.clone();
         let new_leader = leadership.wait_for(|seen| seen.leader.is_some_and(|now| now != leader));
         let reply = tokio::select! {
@@ -293,9 +334,9 @@ impl Writer {
         };
         match reply {
             Ok(Ok(committed)) => Attempt::Committed(committed),
-            Ok(Err(ProposeRefusal::TooLarge)) => {
-                Attempt::Failed(ProposeError::TooLarge { max: PROPOSAL_BYTES })
-            }
+            Ok(Err(ProposeRefusal::TooLarge)) => Attempt::Failed(ProposeError::TooLarge {
+                max: PROPOSAL_BYTES,
+            }),
             Ok(Err(ProposeRefusal::DiskFull)) => Attempt::Failed(ProposeError::DiskFull),
             Ok(Err(ProposeRefusal::NotLeader | ProposeRefusal::Busy)) => Attempt::Retry,
             Err(error) => {
@@ -313,9 +354,14 @@ fn reply_to_all(group: Vec<Proposal>, committed: Committed) {
         let expected = proposal.commands.len();
         let own: Vec<_> = outcomes.by_ref().take(expected).collect();
         let reply = if own.len() == expected {
-            Ok(Committed { revision: committed.revision, outcomes: own })
+            Ok(Committed {
+                revision: committed.revision,
+                outcomes: own,
+            })
         } else {
-            Err(ProposeError::NoLeader { waited: proposal.created.elapsed() })
+            Err(ProposeError::NoLeader {
+                waited: proposal.created.elapsed(),
+            })
         };
         let _ = proposal.reply.send(reply);
     }

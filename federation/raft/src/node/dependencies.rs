@@ -81,9 +81,19 @@ impl NodeDependencies {
         if !members.contains_key(&id) {
             return Err(StartError::NotAMember(id));
         }
-        let identity = StoreIdentity { clusterset: clusterset.clone(), server: id };
+        let identity = StoreIdentity {
+            clusterset: clusterset.clone(),
+            server: id,
+        };
         let new_store_id = StoreId(new_store_id);
-        let store = open_blocking(disk.as_ref(), &identity, new_store_id, changes, &metrics, hooks)?;
+        let store = open_blocking(
+            disk.as_ref(),
+            &identity,
+            new_store_id,
+            changes,
+            &metrics,
+            hooks,
+        )?;
         Ok(NodeComponents {
             id,
             clusterset,
@@ -106,7 +116,10 @@ pub struct PeerHandler(pub(super) RaftService);
 impl PeerHandler {
     /// Handles one call and returns the encoded response.
     pub async fn handle(&self, rpc: Rpc, payload: &[u8]) -> Result<Vec<u8>, TransportError> {
-        self.0.handle(rpc, payload).await.map_err(|error| TransportError::Failed(Box::new(error)))
+        self.0
+            .handle(rpc, payload)
+            .await
+            .map_err(|error| TransportError::Failed(Box::new(error)))
     }
 }
 

@@ -32,13 +32,21 @@ impl DiskSpace {
         let dir = dir.to_owned();
         Self::measured_by(min_free, move || {
             let found = nix::sys::statvfs::statvfs(&dir)?;
-            Ok(found.blocks_available().saturating_mul(found.fragment_size()))
+            Ok(found
+                .blocks_available()
+                .saturating_mul(found.fragment_size()))
         })
     }
 
     /// Measures with `measure`, which returns the free bytes and must not block.
-    pub fn measured_by(min_free: u64, measure: impl Fn() -> io::Result<u64> + Send + Sync + 'static) -> Self {
-        Self { measure: Arc::new(measure), min_free }
+    pub fn measured_by(
+        min_free: u64,
+        measure: impl Fn() -> io::Result<u64> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            measure: Arc::new(measure),
+            min_free,
+        }
     }
 
     fn free(&self) -> io::Result<u64> {
@@ -66,8 +74,15 @@ impl DiskStatus {
     /// The status after a measurement. It becomes low below `min_free`, and recovers only at 5/4 of it, so
     /// that it does not change with every entry.
     fn measured(self, free: u64, min_free: u64) -> Self {
-        let enough = if self.low { min_free.saturating_add(min_free / 4) } else { min_free };
-        Self { free: Some(free), low: free < enough }
+        let enough = if self.low {
+            min_free.saturating_add(min_free / 4)
+        } else {
+            min_free
+        };
+        Self {
+            free: Some(free),
+            low: free < enough,
+        }
     }
 }
 
@@ -92,14 +107,20 @@ pub(super) async fn run(
         if now.low != before.low {
             let free = now.free.unwrap_or(0);
             if now.low {
-                tracing::error!(free, min_free, "disk is nearly full; this server rejects writes");
+                tracing::error!(
+                    free,
+                    min_free,
+                    "disk is nearly full; this server rejects writes"
+                );
             } else {
                 tracing::info!(free, "disk has enough free space again");
             }
         }
         status.send_if_modified(|present| std::mem::replace(present, now) != now);
         if now.low && leadership.borrow().is_leader() {
-            let transferred = manager.handle(MembershipRequest::Transfer { to: None }).await;
+            let transferred = manager
+                .handle(MembershipRequest::Transfer { to: None })
+                .await;
             log_failure(&mut last_failure, transferred.err());
         }
         let raft_stopped = leadership.wait_for(|_| false);
@@ -130,11 +151,23 @@ mod tests {
     #[test]
     fn low_disk_recovers_with_a_quarter_more_space() {
         let mut status = DiskStatus::default();
-        for (free, low) in
-            [(100, false), (99, true), (100, true), (124, true), (125, false), (100, false), (0, true)]
-        {
+        for (free, low) in [
+            (100, false),
+            (99, true),
+            (100, true),
+            (124, true),
+            (125, false),
+            (100, false),
+            (0, true),
+        ] {
             status = status.measured(free, 100);
-            assert_eq!(status, DiskStatus { free: Some(free), low });
+            assert_eq!(
+                status,
+                DiskStatus {
+                    free: Some(free),
+                    low
+                }
+            );
         }
     }
 

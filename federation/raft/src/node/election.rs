@@ -49,10 +49,15 @@ struct VoterState {
 impl Elections {
     /// Runs until Raft stops.
     pub(super) async fn run(self) -> Option<Infallible> {
-        let Timing { election_min_millis, election_max_millis, .. } = self.timing;
+        let Timing {
+            election_min_millis,
+            election_max_millis,
+            ..
+        } = self.timing;
         loop {
-            let timeout =
-                Duration::from_millis(rand::rng().random_range(election_min_millis..=election_max_millis));
+            let timeout = Duration::from_millis(
+                rand::rng().random_range(election_min_millis..=election_max_millis),
+            );
             loop {
                 let state = self.state().await?;
                 if self.is_due(&state, timeout) && self.pre_vote(&state, timeout).await? {
@@ -72,10 +77,18 @@ impl Elections {
     pub(crate) async fn view(&self) -> Option<GroupView> {
         let state = self.state().await?;
         let FollowerHealth { quorum_at, stalled } = self.followers.borrow().clone();
-        let contact_at = if state.is_leader { quorum_at.max(state.contact_at) } else { state.contact_at };
+        let contact_at = if state.is_leader {
+            quorum_at.max(state.contact_at)
+        } else {
+            state.contact_at
+        };
         let has_leader = state.vote.is_committed()
             && contact_at.is_some_and(|at| at.elapsed() <= self.tolerated_silence(state.vote));
-        let last_log_id = if has_leader { None } else { self.last_log_id().await? };
+        let last_log_id = if has_leader {
+            None
+        } else {
+            self.last_log_id().await?
+        };
         Some(GroupView {
             has_leader,
             last_log_id,
@@ -87,34 +100,59 @@ impl Elections {
 
     /// The leader's lease, and the time that a message of the leader or candidate can be late.
     fn tolerated_silence(&self, vote: Vote) -> Duration {
-        let lease_millis = if vote.is_committed() { self.timing.election_max_millis } else { 0 };
-        let round_trip = self.network.round_trips.estimate(ServerId(vote.leader_id.node_id));
+        let lease_millis = if vote.is_committed() {
+            self.timing.election_max_millis
+        } else {
+            0
+        };
+        let round_trip = self
+            .network
+            .round_trips
+            .estimate(ServerId(vote.leader_id.node_id));
         Duration::from_millis(lease_millis) + stall_time(round_trip)
     }
 
     fn is_due(&self, state: &VoterState, timeout: Duration) -> bool {
-        let is_voter = state.membership.voter_ids().any(|id| id == node_id(self.network.me));
+        let is_voter = state
+            .membership
+            .voter_ids()
+            .any(|id| id == node_id(self.network.me));
         if state.is_leader || !is_voter || self.disk_status.borrow().low {
             return false;
         }
-        state.contact_at.is_none_or(|at| at.elapsed() >= self.tolerated_silence(state.vote) + timeout)
+        state
+            .contact_at
+            .is_none_or(|at| at.elapsed() >= self.tolerated_silence(state.vote) + timeout)
     }
 
     /// Asks each voter repeatedly until a quorum would elect this server. Returns false if the election is no longer due:
     /// a leader or candidate has called, or the answers have shown a longer round trip.
     async fn pre_vote(&self, state: &VoterState, timeout: Duration) -> Option<bool> {
-        let (me, membership, last_log_id) = (self.network.me, &state.membership, self.last_log_id().await?);
+        let (me, membership, last_log_id) = (
+            self.network.me,
+            &state.membership,
+            self.last_log_id().await?,
+        );
         let ask = |voter: ServerId, pause| async move {
             sleep(pause).await;
             let record = membership.get_node(&node_id(voter));
             let info = self.network.server_info(voter, record, CALL_TIMEOUT).await;
-            (voter, info.is_ok_and(|info| would_vote(&info, record, last_log_id)))
+            (
+                voter,
+                info.is_ok_and(|info| would_vote(&info, record, last_log_id)),
+            )
         };
-        let others = membership.voter_ids().map(ServerId).filter(|voter| *voter != me);
-        let mut answers: FuturesUnordered<_> = others.map(|voter| ask(voter, Duration::ZERO)).collect();
+        let others = membership
+            .voter_ids()
+            .map(ServerId)
+            .filter(|voter| *voter != me);
+        let mut answers: FuturesUnordered<_> =
+            others.map(|voter| ask(voter, Duration::ZERO)).collect();
         let mut supporters = BTreeSet::from([me]);
         while !is_quorum(membership, |voter| supporters.contains(&voter)) {
-            let Some((voter, agrees)) = answers.next().await else { return Some(false) };
+            let Some((voter, agrees)) = answers.next().await else {
+                return Some(false);
+            };
             if self.state().await? != *state || !self.is_due(state, timeout) {
                 return Some(false);
             }
@@ -140,7 +178,13 @@ impl Elections {
 
     /// openraft shows the last log id only in the response to a vote. The lowest possible vote changes nothing.
     async fn last_log_id(&self) -> Option<Option<LogId>> {
-        Some(self.raft.vote(VoteRequest::new(Vote::default(), None)).await.ok()?.last_log_id)
+        Some(
+            self.raft
+                .vote(VoteRequest::new(Vote::default(), None))
+                .await
+                .ok()?
+                .last_log_id,
+        )
     }
 }
 
@@ -148,7 +192,12 @@ impl Elections {
 ///
 /// A voter that has lost its data casts no vote. With its support, a candidate with a short log would raise the term forever, and keep
 /// the only electable server from winning.
-fn would_vote(voter: &ServerInfo, record: Option<&MemberRecord>, last_log_id: Option<LogId>) -> bool {
-    let has_lost_data = voter.pristine && record.and_then(|record| record.store) != Some(voter.store);
+fn would_vote(
+    voter: &ServerInfo,
+    record: Option<&MemberRecord>,
+    last_log_id: Option<LogId>,
+) -> bool {
+    let has_lost_data =
+        voter.pristine && record.and_then(|record| record.store) != Some(voter.store);
     !has_lost_data && !voter.view.has_leader && voter.view.last_log_id <= last_log_id
 }

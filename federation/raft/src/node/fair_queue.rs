@@ -48,7 +48,11 @@ pub(super) struct SizeLimits {
 
 impl<T> FairQueue<T> {
     pub(super) fn new() -> Self {
-        Self { queues: BTreeMap::new(), order: VecDeque::new(), len: 0 }
+        Self {
+            queues: BTreeMap::new(),
+            order: VecDeque::new(),
+            len: 0,
+        }
     }
 
     /// Number of waiting items.
@@ -83,8 +87,12 @@ impl<T> FairQueue<T> {
         let mut shares: BTreeMap<Origin, usize> = BTreeMap::new();
         let mut skipped = VecDeque::new();
         while let Some(origin) = self.order.pop_front() {
-            let Some(queue) = self.queues.get_mut(&origin) else { continue };
-            let Some(next) = queue.front().map(&size) else { continue };
+            let Some(queue) = self.queues.get_mut(&origin) else {
+                continue;
+            };
+            let Some(next) = queue.front().map(&size) else {
+                continue;
+            };
             let share = shares.get(&origin).map(|share| share.saturating_add(next));
             if share.is_some_and(|share| share > limits.per_origin) || !may_take(&origin) {
                 skipped.push_back(origin);
@@ -121,7 +129,11 @@ mod tests {
 
     /// Takes items of the form (name, size) and returns their names.
     fn take(queue: &mut FairQueue<(u32, usize)>, total: usize, per_origin: usize) -> Vec<u32> {
-        let group = queue.take(SizeLimits { total, per_origin }, |(_, size)| *size, |_| true);
+        let group = queue.take(
+            SizeLimits { total, per_origin },
+            |(_, size)| *size,
+            |_| true,
+        );
         group.into_iter().map(|(_, (name, _))| name).collect()
     }
 
@@ -158,7 +170,9 @@ mod tests {
     #[test]
     fn full_queue_does_not_affect_other_origins() {
         let mut queue = FairQueue::new();
-        let taken = (0..).take_while(|name| queue.push(origin("busy"), (*name, 1)).is_ok()).count();
+        let taken = (0..)
+            .take_while(|name| queue.push(origin("busy"), (*name, 1)).is_ok())
+            .count();
         assert_eq!(taken, MAX_PER_ORIGIN);
         assert_eq!(queue.push(origin("east"), (0, 1)), Ok(()));
         assert_eq!(queue.push(Origin::Others, (0, 1)), Ok(()));
@@ -170,7 +184,10 @@ mod tests {
         for (name, cluster) in [(1, "east"), (2, "west"), (3, "south")] {
             queue.push(origin(cluster), (name, 1)).unwrap();
         }
-        let limits = SizeLimits { total: 9, per_origin: 9 };
+        let limits = SizeLimits {
+            total: 9,
+            per_origin: 9,
+        };
         let only_west = queue.take(limits, |_| 1, |cluster| *cluster == origin("west"));
         assert_eq!(only_west, [(origin("west"), (2, 1))]);
         assert_eq!(take(&mut queue, 9, 9), [1, 3]);

@@ -48,7 +48,10 @@ pub(super) async fn run(
 ) -> Option<Infallible> {
     let mut ticks = interval(Duration::from_millis(timing.heartbeat_millis.max(1)));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut followers, mut answers) = (BTreeMap::<ServerId, Follower>::new(), FuturesUnordered::new());
+    let (mut followers, mut answers) = (
+        BTreeMap::<ServerId, Follower>::new(),
+        FuturesUnordered::new(),
+    );
     let network = &network;
     loop {
         tokio::select! {
@@ -62,7 +65,8 @@ pub(super) async fn run(
             _ = ticks.tick() => {}
         }
         // A leader whose Raft task or disk hangs must fall silent, so that another server takes over.
-        let state = raft.with_raft_state(|state| (state.server_state, *state.vote_ref(), state.committed));
+        let state =
+            raft.with_raft_state(|state| (state.server_state, *state.vote_ref(), state.committed));
         let (role, vote, committed) = state.await.ok()?;
         if !role.is_leader() {
             followers.clear();
@@ -75,11 +79,20 @@ pub(super) async fn run(
         let (metrics, now) = (raft.metrics().borrow().clone(), Instant::now());
         let membership = metrics.membership_config.membership();
         followers.retain(|id, _| membership.get_node(&id.0).is_some());
-        for (id, record) in membership.nodes().filter(|(id, _)| ServerId(**id) != network.me) {
-            let matched = metrics.replication.as_ref().and_then(|all| all.get(id)?.map(|at| at.index));
+        for (id, record) in membership
+            .nodes()
+            .filter(|(id, _)| ServerId(**id) != network.me)
+        {
+            let matched = metrics
+                .replication
+                .as_ref()
+                .and_then(|all| all.get(id)?.map(|at| at.index));
             let (id, record) = (ServerId(*id), record.clone());
-            let follower =
-                followers.entry(id).or_insert(Follower { answered_at: now, matched, advanced_at: now });
+            let follower = followers.entry(id).or_insert(Follower {
+                answered_at: now,
+                matched,
+                advanced_at: now,
+            });
             if matched != follower.matched || matched >= metrics.last_log_index {
                 (follower.matched, follower.advanced_at) = (matched, now);
             }
@@ -94,7 +107,10 @@ fn evaluate(
     membership: &Membership,
     network: &Network,
 ) -> FollowerHealth {
-    let (mut stalled, mut answered) = (BTreeSet::new(), BTreeMap::from([(network.me, Instant::now())]));
+    let (mut stalled, mut answered) = (
+        BTreeSet::new(),
+        BTreeMap::from([(network.me, Instant::now())]),
+    );
     for (id, follower) in followers {
         let limit = STALL_TIMEOUT + stall_time(network.round_trips.estimate(*id));
         if follower.answered_at.min(follower.advanced_at).elapsed() > limit {
@@ -103,7 +119,13 @@ fn evaluate(
             answered.insert(*id, follower.answered_at);
         }
     }
-    let has_quorum =
-        |since: &Instant| is_quorum(membership, |id| answered.get(&id).is_some_and(|at| at >= since));
-    FollowerHealth { quorum_at: answered.values().copied().filter(has_quorum).max(), stalled }
+    let has_quorum = |since: &Instant| {
+        is_quorum(membership, |id| {
+            answered.get(&id).is_some_and(|at| at >= since)
+        })
+    };
+    FollowerHealth {
+        quorum_at: answered.values().copied().filter(has_quorum).max(),
+        stalled,
+    }
 }

@@ -121,7 +121,12 @@ impl JoinGate {
             JoinState::Waiting(WaitReason::Discovery)
         };
         let join_state = watch::Sender::new(join_state);
-        Ok(Self { store, initial_members: Arc::new(initial_members), join_state, called: Arc::default() })
+        Ok(Self {
+            store,
+            initial_members: Arc::new(initial_members),
+            join_state,
+            called: Arc::default(),
+        })
     }
 
     /// The current state.
@@ -150,14 +155,20 @@ impl JoinGate {
         let (membership, applied) = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow();
-            (Arc::clone(&metrics.membership_config), revision_of(metrics.last_applied.as_ref()))
+            (
+                Arc::clone(&metrics.membership_config),
+                revision_of(metrics.last_applied.as_ref()),
+            )
         };
         Some(ServerInfo {
             store: self.store,
             pristine,
             initial_members: (*self.initial_members).clone(),
             membership_at: *membership.log_id(),
-            records: membership.nodes().map(|(id, record)| (*id, record.clone())).collect(),
+            records: membership
+                .nodes()
+                .map(|(id, record)| (*id, record.clone()))
+                .collect(),
             applied,
             version: build_info::version().to_owned(),
             command_set: COMMAND_SET,
@@ -168,7 +179,9 @@ impl JoinGate {
     /// Asks the other servers until this one is a member.
     pub(super) async fn join(self, raft: Raft, network: Network) -> Result<(), StartError> {
         while *self.join_state.borrow() != JoinState::Member {
-            let Some(own) = self.server_info(&raft).await else { return Ok(()) };
+            let Some(own) = self.server_info(&raft).await else {
+                return Ok(());
+            };
             let join_state = match decide(network.me, &own, &ask_others(&network).await) {
                 JoinDecision::Bootstrap(stores) => {
                     bootstrap(&raft, network.configured(), &stores).await?;
@@ -190,9 +203,13 @@ impl JoinGate {
                 return false;
             }
             match &next {
-                JoinState::DataLost => tracing::error!(state = %next, "this server has lost its data"),
+                JoinState::DataLost => {
+                    tracing::error!(state = %next, "this server has lost its data")
+                }
                 JoinState::Member => tracing::info!("this server takes part in Raft"),
-                JoinState::Waiting(_) => tracing::info!(state = %next, "this server is not a member yet"),
+                JoinState::Waiting(_) => {
+                    tracing::info!(state = %next, "this server is not a member yet")
+                }
             }
             *present = next;
             true
@@ -201,9 +218,17 @@ impl JoinGate {
 }
 
 async fn ask_others(network: &Network) -> BTreeMap<ServerId, ServerInfo> {
-    let others = network.configured().keys().copied().filter(|id| *id != network.me);
-    let asked =
-        others.map(|id| async move { Some((id, network.server_info(id, None, ANSWER_TIMEOUT).await.ok()?)) });
+    let others = network
+        .configured()
+        .keys()
+        .copied()
+        .filter(|id| *id != network.me);
+    let asked = others.map(|id| async move {
+        Some((
+            id,
+            network.server_info(id, None, ANSWER_TIMEOUT).await.ok()?,
+        ))
+    });
     join_all(asked).await.into_iter().flatten().collect()
 }
 

@@ -65,7 +65,10 @@ async fn slow_commit(raft: &Raft, catalog: &CatalogStore) -> u64 {
     loop {
         tokio::time::sleep(COMMIT_CHECK_INTERVAL).await;
         let index = raft.metrics().borrow().last_log_index.unwrap_or(0);
-        if tokio::time::timeout(SLOW_COMMIT, applied(catalog, index)).await.is_err() {
+        if tokio::time::timeout(SLOW_COMMIT, applied(catalog, index))
+            .await
+            .is_err()
+        {
             return index;
         }
     }
@@ -73,7 +76,10 @@ async fn slow_commit(raft: &Raft, catalog: &CatalogStore) -> u64 {
 
 async fn applied(catalog: &CatalogStore, index: u64) {
     // Cannot fail while the catalog exists.
-    let _ = catalog.applied().wait_for(|revision| revision.0 >= index).await;
+    let _ = catalog
+        .applied()
+        .wait_for(|revision| revision.0 >= index)
+        .await;
 }
 
 async fn expire_leases(
@@ -82,18 +88,21 @@ async fn expire_leases(
     time: &ClustersetTime,
     round_trips: &RoundTrips,
 ) {
-    tokio::time::sleep(Duration::from_millis(LEASE_MILLIS) + stall_time(round_trips.longest())).await;
+    tokio::time::sleep(Duration::from_millis(LEASE_MILLIS) + stall_time(round_trips.longest()))
+        .await;
     loop {
         // A renewal may still be on its way from a distant follower.
-        let grace_millis = u64::try_from(stall_time(round_trips.longest()).as_millis()).unwrap_or(0);
+        let grace_millis =
+            u64::try_from(stall_time(round_trips.longest()).as_millis()).unwrap_or(0);
         let wait = match catalog.read(|state, _| State::next_lease_due(state)) {
             Some(due) => Duration::from_millis(due.plus(grace_millis).since(time.now())),
             None => IDLE_INTERVAL,
         };
         if wait.is_zero() {
             let commands = vec![Command::ExpireLeases];
-            if let Err(error) =
-                proposer.propose(Origin::Others, commands, ProposalRoute::LeaderOnly, TIMEOUT).await
+            if let Err(error) = proposer
+                .propose(Origin::Others, commands, ProposalRoute::LeaderOnly, TIMEOUT)
+                .await
             {
                 tracing::warn!(%error, "expired leases could not be removed; trying again");
                 tokio::time::sleep(TIMEOUT).await;

@@ -50,25 +50,45 @@ impl Node {
         id: ServerId,
         member: Member,
     ) -> Result<MembershipChange, MembershipError> {
-        self.inner.manager.request(MembershipRequest::Add { id, member }).await
+        self.inner
+            .manager
+            .request(MembershipRequest::Add { id, member })
+            .await
     }
 
     /// Makes a learner a voter. It must have nearly the whole log.
     pub async fn promote(&self, id: ServerId) -> Result<MembershipChange, MembershipError> {
         let store = self.inner.manager.store(id);
-        self.inner.manager.request(MembershipRequest::Promote { id, only_check: false, store }).await
+        self.inner
+            .manager
+            .request(MembershipRequest::Promote {
+                id,
+                only_check: false,
+                store,
+            })
+            .await
     }
 
     /// Checks whether a learner could become a voter now, without any change.
     pub async fn check_promotion(&self, id: ServerId) -> Result<MembershipChange, MembershipError> {
         let store = self.inner.manager.store(id);
-        self.inner.manager.request(MembershipRequest::Promote { id, only_check: true, store }).await
+        self.inner
+            .manager
+            .request(MembershipRequest::Promote {
+                id,
+                only_check: true,
+                store,
+            })
+            .await
     }
 
     /// Removes a member, running or not. A leader first transfers its leadership.
     pub async fn remove(&self, id: ServerId) -> Result<MembershipChange, MembershipError> {
         let store = self.inner.manager.store(id);
-        self.inner.manager.request(MembershipRequest::Remove { id, store }).await
+        self.inner
+            .manager
+            .request(MembershipRequest::Remove { id, store })
+            .await
     }
 
     /// Transfers leadership to the voter `to`, or to the voter with most of the log.
@@ -76,7 +96,10 @@ impl Node {
         &self,
         to: Option<ServerId>,
     ) -> Result<MembershipChange, MembershipError> {
-        self.inner.manager.request(MembershipRequest::Transfer { to }).await
+        self.inner
+            .manager
+            .request(MembershipRequest::Transfer { to })
+            .await
     }
 
     /// Transfers leadership before this server stops. Does nothing if it is not the leader.
@@ -88,7 +111,10 @@ impl Node {
             return Ok(());
         }
         let timeout = timeout + self.stall_time();
-        let transfer = self.inner.manager.handle(MembershipRequest::Transfer { to: None });
+        let transfer = self
+            .inner
+            .manager
+            .handle(MembershipRequest::Transfer { to: None });
         match tokio::time::timeout(timeout, transfer).await {
             Ok(Err(MembershipRefusal::Refused(error))) => Err(error),
             // Another server leads, because of this transfer or by itself.
@@ -117,21 +143,35 @@ impl MembershipManager {
         leadership: watch::Receiver<Leadership>,
         pause: watch::Sender<bool>,
     ) -> Self {
-        Self { raft, network, leadership, pause, changing: Arc::default() }
+        Self {
+            raft,
+            network,
+            leadership,
+            pause,
+            changing: Arc::default(),
+        }
     }
 
     /// Sends `request` to the leader, and retries when the leader changes.
-    async fn request(&self, request: MembershipRequest) -> Result<MembershipChange, MembershipError> {
+    async fn request(
+        &self,
+        request: MembershipRequest,
+    ) -> Result<MembershipChange, MembershipError> {
         let deadline = Instant::now() + TIMEOUT;
         let mut leadership = self.leadership.clone();
         loop {
-            let known = tokio::time::timeout_at(deadline, leadership.wait_for(|seen| seen.leader.is_some()));
+            let known = tokio::time::timeout_at(
+                deadline,
+                leadership.wait_for(|seen| seen.leader.is_some()),
+            );
             let leadership_now = match known.await {
                 Ok(Ok(seen)) => seen.clone(),
                 Ok(Err(_)) => return Err(MembershipError::Stopped),
                 Err(_) => return Err(MembershipError::NoLeader { waited: TIMEOUT }),
             };
-            let Some(leader) = leadership_now.leader else { continue };
+            let Some(leader) = leadership_now.leader else {
+                continue;
+            };
             let result = if leadership_now.is_leader() {
                 self.handle(request.clone()).await
             } else {
@@ -145,7 +185,9 @@ impl MembershipManager {
                         return Err(MembershipError::NoLeader { waited: TIMEOUT });
                     }
                     // A new leader ends the pause.
-                    if let Ok(Err(_)) = tokio::time::timeout(RETRY_PAUSE, leadership.changed()).await {
+                    if let Ok(Err(_)) =
+                        tokio::time::timeout(RETRY_PAUSE, leadership.changed()).await
+                    {
                         return Err(MembershipError::Stopped);
                     }
                 }
@@ -160,7 +202,11 @@ impl MembershipManager {
         deadline: Instant,
     ) -> MembershipResult {
         let timeout = deadline.saturating_duration_since(Instant::now());
-        match self.network.change_members(leader, self.record(leader).as_ref(), request, timeout).await {
+        match self
+            .network
+            .change_members(leader, self.record(leader).as_ref(), request, timeout)
+            .await
+        {
             Ok(result) => result,
             Err(CallError::Transport(TransportError::Timeout(waited))) => {
                 Err(MembershipError::Uncommitted { waited }.into())
@@ -177,12 +223,18 @@ impl MembershipManager {
 
     /// Executes `request` if this server is the leader.
     pub(crate) async fn handle(&self, request: MembershipRequest) -> MembershipResult {
-        let _changing = self.changing.try_lock().map_err(|_| MembershipError::InProgress)?;
+        let _changing = self
+            .changing
+            .try_lock()
+            .map_err(|_| MembershipError::InProgress)?;
         self.complete_change().await?;
         let deadline = Instant::now() + ANSWER_TIMEOUT;
         loop {
             let result = self.execute(request.clone()).await;
-            let too_few = matches!(&result, Err(MembershipRefusal::Refused(MembershipError::TooFew { .. })));
+            let too_few = matches!(
+                &result,
+                Err(MembershipRefusal::Refused(MembershipError::TooFew { .. }))
+            );
             if !too_few || Instant::now() >= deadline {
                 return result;
             }
@@ -193,7 +245,11 @@ impl MembershipManager {
     async fn execute(&self, request: MembershipRequest) -> MembershipResult {
         match request {
             MembershipRequest::Add { id, member } => self.add(id, member).await,
-            MembershipRequest::Promote { id, only_check, store } => self.promote(id, store, only_check).await,
+            MembershipRequest::Promote {
+                id,
+                only_check,
+                store,
+            } => self.promote(id, store, only_check).await,
             MembershipRequest::Remove { id, store } => self.remove(id, store).await,
             MembershipRequest::Transfer { to } => self.transfer(to).await,
         }
@@ -201,7 +257,13 @@ impl MembershipManager {
 
     /// The record of a member in the current membership.
     pub(super) fn record(&self, id: ServerId) -> Option<MemberRecord> {
-        self.raft.metrics().borrow().membership_config.membership().get_node(&node_id(id)).cloned()
+        self.raft
+            .metrics()
+            .borrow()
+            .membership_config
+            .membership()
+            .get_node(&node_id(id))
+            .cloned()
     }
 
     /// The data directory of a member in the current membership.
@@ -215,11 +277,19 @@ impl MembershipManager {
         if !leadership.is_leader() {
             return Err(MembershipRefusal::NotLeader);
         }
-        Ok(Group::of(leadership.me, &self.raft.metrics().borrow(), self.network.unreachable.servers()))
+        Ok(Group::of(
+            leadership.me,
+            &self.raft.metrics().borrow(),
+            self.network.unreachable.servers(),
+        ))
     }
 
     fn result(&self, changed: bool) -> MembershipResult {
-        let leader = self.leadership.borrow().leader.ok_or(MembershipRefusal::NotLeader)?;
+        let leader = self
+            .leadership
+            .borrow()
+            .leader
+            .ok_or(MembershipRefusal::NotLeader)?;
         Ok(MembershipChange { changed, leader })
     }
 }

@@ -61,12 +61,15 @@ pub(super) async fn probe(
     record: MemberRecord,
     timeout: Duration,
 ) -> (ServerId, Result<MemberInfo, String>) {
-    let info = network.server_info(id, Some(&record), timeout).await.map(|info| MemberInfo {
-        revision: info.applied,
-        version: info.version,
-        command_set: info.command_set,
-        round_trips: info.view.round_trips,
-        stalled: info.view.stalled,
-    });
+    let info = network
+        .server_info(id, Some(&record), timeout)
+        .await
+        .map(|info| MemberInfo {
+            revision: info.applied,
+            version: info.version,
+            command_set: info.command_set,
+            round_trips: info.view.round_trips,
+            stalled: info.view.stalled,
+        });
     (id, info.map_err(|error| chain(&error).to_string()))
 }

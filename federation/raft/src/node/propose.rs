@@ -95,13 +95,22 @@ impl Proposer {
     ) -> Result<Committed, ProposeError> {
         let bytes = encoded_len(&commands);
         if bytes > PROPOSAL_BYTES {
-            return Err(ProposeError::TooLarge { max: PROPOSAL_BYTES });
+            return Err(ProposeError::TooLarge {
+                max: PROPOSAL_BYTES,
+            });
         }
         let timeout = timeout + replication_time(self.round_trips.longest(), bytes);
         let created = Instant::now();
         let (reply, replied) = oneshot::channel();
-        let proposal =
-            Proposal { origin, commands, bytes, route, created, deadline: created + timeout, reply };
+        let proposal = Proposal {
+            origin,
+            commands,
+            bytes,
+            route,
+            created,
+            deadline: created + timeout,
+            reply,
+        };
         match tokio::time::timeout(timeout, self.queue.send(proposal)).await {
             Ok(Ok(())) => match tokio::time::timeout_at(created + timeout, replied).await {
                 Ok(reply) => reply.unwrap_or(Err(ProposeError::Stopped)),

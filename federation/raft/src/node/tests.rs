@@ -37,7 +37,9 @@ impl Transport for HigherVote {
         let response: AppendResult = Ok(AppendEntriesResponse::HigherVote(self.0));
         async move {
             match rpc {
-                Rpc::Append => encode(&response).map_err(|error| TransportError::Failed(Box::new(error))),
+                Rpc::Append => {
+                    encode(&response).map_err(|error| TransportError::Failed(Box::new(error)))
+                }
                 _ => Err(TransportError::Timeout(timeout)),
             }
         }
@@ -47,7 +49,10 @@ impl Transport for HigherVote {
 
 /// Starts a single server and waits until it leads. All servers that it calls answer with `vote`.
 async fn leader(directory: &std::path::Path, vote: Vote) -> Node {
-    let me = Member { api: "s1:1".to_owned(), raft: "s1:2".to_owned() };
+    let me = Member {
+        api: "s1:1".to_owned(),
+        raft: "s1:2".to_owned(),
+    };
     let (node, _handler) = Node::start_with(NodeDependencies {
         id: ServerId(1),
         clusterset: "lab".parse().unwrap(),
@@ -66,7 +71,10 @@ async fn leader(directory: &std::path::Path, vote: Vote) -> Node {
     .await
     .unwrap();
     let mut leadership = node.leadership();
-    tokio::time::timeout(10 * SECOND, leadership.wait_for(Leadership::is_leader)).await.unwrap().unwrap();
+    tokio::time::timeout(10 * SECOND, leadership.wait_for(Leadership::is_leader))
+        .await
+        .unwrap()
+        .unwrap();
     node
 }
 
@@ -75,12 +83,30 @@ async fn leader_steps_down_before_its_replication_sees_a_higher_vote() {
     let directory = tempfile::tempdir().unwrap();
     let higher = Vote::new(9, 2);
     let node = leader(directory.path(), higher).await;
-    let mut peer = node.inner.network.clone().new_client(2, &MemberRecord::default()).await;
+    let mut peer = node
+        .inner
+        .network
+        .clone()
+        .new_client(2, &MemberRecord::default())
+        .await;
     let vote = node.inner.raft.metrics().borrow().vote;
-    let request = AppendRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-    let response = peer.append_entries(request, RPCOption::new(SECOND)).await.unwrap();
+    let request = AppendRequest {
+        vote,
+        prev_log_id: None,
+        entries: Vec::new(),
+        leader_commit: None,
+    };
+    let response = peer
+        .append_entries(request, RPCOption::new(SECOND))
+        .await
+        .unwrap();
     assert_eq!(response, AppendEntriesResponse::HigherVote(higher));
-    let known = node.inner.raft.with_raft_state(|state| *state.vote_ref()).await.unwrap();
+    let known = node
+        .inner
+        .raft
+        .with_raft_state(|state| *state.vote_ref())
+        .await
+        .unwrap();
     assert_eq!(known, higher);
     node.shutdown().await;
 }
@@ -89,7 +115,12 @@ async fn leader_steps_down_before_its_replication_sees_a_higher_vote() {
 async fn followers_learn_of_a_commit_after_the_leaders_flush() {
     let tracker = DurabilityTracker::new();
     let transport = Arc::new(HigherVote(Vote::new(9, 2)));
-    let mut network = Network::new(ServerId(1), BTreeMap::new(), transport, tracker.durability());
+    let mut network = Network::new(
+        ServerId(1),
+        BTreeMap::new(),
+        transport,
+        tracker.durability(),
+    );
     let mut peer = network.new_client(2, &MemberRecord::default()).await;
     let committed = LogId::new(CommittedLeaderId::new(1, 1), 1);
     let request = AppendRequest {
@@ -100,7 +131,10 @@ async fn followers_learn_of_a_commit_after_the_leaders_flush() {
     };
     tracker.begin_flush(1, 1);
     let mut append = Box::pin(peer.append_entries(request, RPCOption::new(SECOND)));
-    assert!(append.as_mut().now_or_never().is_none(), "sent before the flush has finished");
+    assert!(
+        append.as_mut().now_or_never().is_none(),
+        "sent before the flush has finished"
+    );
     tracker.finish_flush(1, Ok(()));
     assert!(append.await.is_ok());
 }

@@ -24,7 +24,13 @@ pub(crate) struct ClustersetTime {
 impl ClustersetTime {
     /// Follows the batches that `catalog` applies. `replayed` is the end of the log at the start.
     pub(super) fn new(wall: Clock, catalog: Arc<CatalogStore>, replayed: Revision) -> Self {
-        Self { wall, catalog, replayed, started: Instant::now(), clock: Arc::default() }
+        Self {
+            wall,
+            catalog,
+            replayed,
+            started: Instant::now(),
+            clock: Arc::default(),
+        }
     }
 
     /// The time for a batch that this server proposes as leader. It never decreases.
@@ -44,9 +50,16 @@ impl ClustersetTime {
         let last = self.catalog.last_batch();
         let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(last) = last {
-            let source =
-                if last.revision > self.replayed { BatchSource::Live } else { BatchSource::Replayed };
-            clock.observe(last.at, last.seen.saturating_duration_since(self.started), source);
+            let source = if last.revision > self.replayed {
+                BatchSource::Live
+            } else {
+                BatchSource::Replayed
+            };
+            clock.observe(
+                last.at,
+                last.seen.saturating_duration_since(self.started),
+                source,
+            );
         }
         (clock, self.started.elapsed())
     }

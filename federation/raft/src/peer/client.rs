@@ -23,7 +23,8 @@ use super::transport::{Rpc, Transport, TransportError};
 use super::unreachable::UnreachablePeers;
 use super::wire::{
     AppendRequest, AppendResult, InfoRequest, InstallRequest, MembershipRequest, MembershipResult,
-    ProposeRequest, ProposeResult, ServerInfo, TakeOverRequest, TakeOverResponse, VoteRequest, vote_only,
+    ProposeRequest, ProposeResult, ServerInfo, TakeOverRequest, TakeOverResponse, VoteRequest,
+    vote_only,
 };
 use crate::store::codec::{CodecError, decode, encode};
 use crate::store::durable::DurabilityWatch;
@@ -108,13 +109,19 @@ impl Network {
 
     /// Waits until this server has a later vote than `vote`, or has stopped.
     async fn superseded(&self, vote: Vote) {
-        let Some(raft) = self.raft.get() else { return std::future::pending().await };
-        let _ = raft.server_metrics().wait_for(|seen| seen.vote > vote).await;
+        let Some(raft) = self.raft.get() else {
+            return std::future::pending().await;
+        };
+        let _ = raft
+            .server_metrics()
+            .wait_for(|seen| seen.vote > vote)
+            .await;
     }
 
     /// The round trips to the servers that answer.
     pub(crate) fn measured_round_trips(&self) -> BTreeMap<ServerId, Duration> {
-        let (mut round_trips, unreachable) = (self.round_trips.shortest(), self.unreachable.servers());
+        let (mut round_trips, unreachable) =
+            (self.round_trips.shortest(), self.unreachable.servers());
         round_trips.retain(|server, _| !unreachable.contains(server));
         round_trips
     }
@@ -133,7 +140,11 @@ impl Network {
         let address = record
             .map(|record| self.member(target, record))
             .or_else(|| self.configured.get(&target).cloned());
-        RaftPeerClient { target, address, network: self.clone() }
+        RaftPeerClient {
+            target,
+            address,
+            network: self.clone(),
+        }
     }
 
     /// Forwards commands to `leader`. Here and below, the configured address is used if `record` is missing.
@@ -144,7 +155,9 @@ impl Network {
         request: ProposeRequest,
         timeout: Duration,
     ) -> Result<ProposeResult, CallError> {
-        self.peer(leader, record).call(Rpc::Propose, &request, timeout).await
+        self.peer(leader, record)
+            .call(Rpc::Propose, &request, timeout)
+            .await
     }
 
     /// Asks a server for its state, and measures the round trip.
@@ -155,9 +168,14 @@ impl Network {
         timeout: Duration,
     ) -> Result<ServerInfo, CallError> {
         let started = Instant::now();
-        let info: ServerInfo =
-            self.peer(target, record).call(Rpc::ServerInfo, &InfoRequest {}, timeout).await?;
-        self.round_trips.record(target, started.elapsed().saturating_sub(info.view.handling_time));
+        let info: ServerInfo = self
+            .peer(target, record)
+            .call(Rpc::ServerInfo, &InfoRequest {}, timeout)
+            .await?;
+        self.round_trips.record(
+            target,
+            started.elapsed().saturating_sub(info.view.handling_time),
+        );
         Ok(info)
     }
 
@@ -169,7 +187,9 @@ impl Network {
         request: &MembershipRequest,
         timeout: Duration,
     ) -> Result<MembershipResult, CallError> {
-        self.peer(leader, record).call(Rpc::Membership, request, timeout).await
+        self.peer(leader, record)
+            .call(Rpc::Membership, request, timeout)
+            .await
     }
 
     /// Passes data to a member that is not replicated.
@@ -180,7 +200,10 @@ impl Network {
         message: Vec<u8>,
         timeout: Duration,
     ) -> Result<(), CallError> {
-        self.peer(target, record).send(Rpc::Share, message, timeout).await.map(drop)
+        self.peer(target, record)
+            .send(Rpc::Share, message, timeout)
+            .await
+            .map(drop)
     }
 
     /// Sends `vote` to a member, and returns whether it has accepted the vote.
@@ -190,8 +213,10 @@ impl Network {
         record: Option<&MemberRecord>,
         vote: Vote,
     ) -> bool {
-        let response: Result<AppendResult, _> =
-            self.peer(target, record).call(Rpc::Heartbeat, &vote_only(vote), CALL_TIMEOUT).await;
+        let response: Result<AppendResult, _> = self
+            .peer(target, record)
+            .call(Rpc::Heartbeat, &vote_only(vote), CALL_TIMEOUT)
+            .await;
         // A server compares the logs only after it has accepted the vote.
         matches!(response, Ok(Ok(AppendEntriesResponse::Conflict)))
     }
@@ -204,7 +229,9 @@ impl Network {
         request: &TakeOverRequest,
         timeout: Duration,
     ) -> Result<TakeOverResponse, CallError> {
-        self.peer(target, record).call(Rpc::TakeOver, request, timeout).await
+        self.peer(target, record)
+            .call(Rpc::TakeOver, request, timeout)
+            .await
     }
 }
 
@@ -227,28 +254,48 @@ impl RaftPeerClient {
         decode(&self.send(rpc, payload, timeout).await?).map_err(CallError::Decode)
     }
 
-    async fn send(&self, rpc: Rpc, payload: Vec<u8>, timeout: Duration) -> Result<Vec<u8>, CallError> {
-        let Network { transport, round_trips, .. } = &self.network;
+    async fn send(
+        &self,
+        rpc: Rpc,
+        payload: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, CallError> {
+        let Network {
+            transport,
+            round_trips,
+            ..
+        } = &self.network;
         // A short link can have little bandwidth too.
         let timeout = timeout
             + stall_time(round_trips.for_call(self.target))
             + transfer_time(MAX_ROUND_TRIP, payload.len());
-        let response = transport.call(self.target, self.address.as_ref(), rpc, payload, timeout).await;
+        let response = transport
+            .call(self.target, self.address.as_ref(), rpc, payload, timeout)
+            .await;
         if matches!(response, Err(TransportError::Timeout(_))) {
             round_trips.record_timeout(self.target);
         }
         // A server of an earlier release is reachable.
-        let error = response.as_ref().err().filter(|error| !matches!(error, TransportError::Unimplemented));
+        let error = response
+            .as_ref()
+            .err()
+            .filter(|error| !matches!(error, TransportError::Unimplemented));
         // A server with a full disk accepts heartbeats, but no entries.
         if rpc != Rpc::Heartbeat {
-            self.network.unreachable.record(self.target, error.map(|error| error as _));
+            self.network
+                .unreachable
+                .record(self.target, error.map(|error| error as _));
         }
         Ok(response?)
     }
 
     /// Makes a call for openraft. All errors except timeouts become `Unreachable`, because openraft would repeat other
     /// failed calls without a pause.
-    async fn raft_call<Q: Serialize, A: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
+    async fn raft_call<
+        Q: Serialize,
+        A: DeserializeOwned,
+        E: std::error::Error + DeserializeOwned,
+    >(
         &self,
         rpc: Rpc,
         action: RPCTypes,
@@ -259,10 +306,18 @@ impl RaftPeerClient {
             self.call(rpc, request, timeout).await;
         match response {
             Ok(Ok(response)) => Ok(response),
-            Ok(Err(remote)) => Err(RPCError::RemoteError(RemoteError::new(self.target.0, remote))),
+            Ok(Err(remote)) => Err(RPCError::RemoteError(RemoteError::new(
+                self.target.0,
+                remote,
+            ))),
             Err(CallError::Transport(TransportError::Timeout(timeout))) => {
                 let (id, target) = (self.network.me.0, self.target.0);
-                Err(RPCError::Timeout(Timeout { action, id, target, timeout }))
+                Err(RPCError::Timeout(Timeout {
+                    action,
+                    id,
+                    target,
+                    timeout,
+                }))
             }
             Err(error) => Err(RPCError::Unreachable(Unreachable::new(&error))),
         }
@@ -300,7 +355,8 @@ impl RaftNetwork<TypeConfig> for RaftPeerClient {
     }
 
     async fn vote(&mut self, request: VoteRequest, _: RPCOption) -> RaftResult<VoteResponse<u64>> {
-        self.raft_call(Rpc::Vote, RPCTypes::Vote, &request, CALL_TIMEOUT).await
+        self.raft_call(Rpc::Vote, RPCTypes::Vote, &request, CALL_TIMEOUT)
+            .await
     }
 
     async fn install_snapshot(
@@ -308,8 +364,14 @@ impl RaftNetwork<TypeConfig> for RaftPeerClient {
         request: InstallRequest,
         _: RPCOption,
     ) -> RaftResult<InstallSnapshotResponse<u64>, InstallSnapshotError> {
-        let response: RaftResult<InstallSnapshotResponse<u64>, _> =
-            self.raft_call(Rpc::Install, RPCTypes::InstallSnapshot, &request, INSTALL_TIMEOUT).await;
+        let response: RaftResult<InstallSnapshotResponse<u64>, _> = self
+            .raft_call(
+                Rpc::Install,
+                RPCTypes::InstallSnapshot,
+                &request,
+                INSTALL_TIMEOUT,
+            )
+            .await;
         if let Ok(InstallSnapshotResponse { vote }) = &response
             && *vote > request.vote
         {

@@ -36,11 +36,21 @@ impl PeerListener {
         bundles: SharedBundles,
         metrics: HandshakeMetrics,
     ) -> Result<Self, ListenError> {
-        let authorize = Arc::new(FederationServers { clusterset: Some(clusterset.clone()) });
+        let authorize = Arc::new(FederationServers {
+            clusterset: Some(clusterset.clone()),
+        });
         let alpn = vec![b"h2".to_vec()];
-        let tls = ServerTls { identity, bundles, client_auth: ClientAuth::Required, authorize, alpn };
+        let tls = ServerTls {
+            identity,
+            bundles,
+            client_auth: ClientAuth::Required,
+            authorize,
+            alpn,
+        };
         let config = server_config(tls).map_err(ListenError::Tls)?;
-        Ok(Self { incoming: TlsIncoming::bind(address, config, metrics).await? })
+        Ok(Self {
+            incoming: TlsIncoming::bind(address, config, metrics).await?,
+        })
     }
 
     /// The bound address.

@@ -39,7 +39,9 @@ enum Purpose {
 impl From<Rpc> for Purpose {
     fn from(rpc: Rpc) -> Self {
         match rpc {
-            Rpc::Heartbeat | Rpc::Vote | Rpc::ServerInfo | Rpc::Membership | Rpc::TakeOver => Self::Control,
+            Rpc::Heartbeat | Rpc::Vote | Rpc::ServerInfo | Rpc::Membership | Rpc::TakeOver => {
+                Self::Control
+            }
             Rpc::Append => Self::Log,
             Rpc::Install => Self::Snapshots,
             Rpc::Propose => Self::Proposals,
@@ -66,8 +68,17 @@ pub(crate) struct PeerConnections {
 }
 
 impl PeerConnections {
-    pub(crate) fn new(clusterset: TrustDomain, identity: SharedIdentity, bundles: SharedBundles) -> Self {
-        Self { clusterset, identity, bundles, open: Mutex::default() }
+    pub(crate) fn new(
+        clusterset: TrustDomain,
+        identity: SharedIdentity,
+        bundles: SharedBundles,
+    ) -> Self {
+        Self {
+            clusterset,
+            identity,
+            bundles,
+            open: Mutex::default(),
+        }
     }
 
     fn open(&self) -> MutexGuard<'_, BTreeMap<(ServerId, Purpose), Connection>> {
@@ -99,12 +110,20 @@ impl PeerConnections {
         .map_err(ConnectError::Tls)?;
         // No SNI: servers are verified by their SPIFFE id, not by name.
         let name = ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-        let channel = connect_tls_with(ChannelTimeouts::LONG_LINK, member.raft.as_str(), config, name);
+        let channel = connect_tls_with(
+            ChannelTimeouts::LONG_LINK,
+            member.raft.as_str(),
+            config,
+            name,
+        );
         let client = RaftClient::new(channel)
             .max_decoding_message_size(MAX_PEER_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_PEER_MESSAGE_BYTES);
-        let connection =
-            Connection { address: member.raft.clone(), client: client.clone(), active_at: Instant::now() };
+        let connection = Connection {
+            address: member.raft.clone(),
+            client: client.clone(),
+            active_at: Instant::now(),
+        };
         open.insert((target, purpose), connection);
         Ok(client)
     }
@@ -118,8 +137,9 @@ impl PeerConnections {
         timeout: Duration,
     ) -> Result<Vec<u8>, TransportError> {
         let purpose = Purpose::from(rpc);
-        let client =
-            self.client(target, address, purpose).map_err(|error| TransportError::Failed(Box::new(error)))?;
+        let client = self
+            .client(target, address, purpose)
+            .map_err(|error| TransportError::Failed(Box::new(error)))?;
         let (request, started) = (Request::new(RaftMessage { payload }), Instant::now());
         let response = tokio::time::timeout(timeout, call_method(client, rpc, request)).await;
         if let Entry::Occupied(mut connection) = self.open().entry((target, purpose)) {
@@ -132,7 +152,9 @@ impl PeerConnections {
         }
         match response {
             Ok(Ok(response)) => Ok(response.into_inner().payload),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => Err(TransportError::Unimplemented),
+            Ok(Err(status)) if status.code() == Code::Unimplemented => {
+                Err(TransportError::Unimplemented)
+            }
             Ok(Err(status)) => Err(TransportError::Failed(Box::new(CallFailed::from(&status)))),
             Err(_) => Err(TransportError::Timeout(timeout)),
         }
@@ -180,9 +202,18 @@ impl From<&Status> for CallFailed {
         while let Some(cause) = last.source() {
             last = cause;
         }
-        let text = if status.source().is_some() { last.to_string() } else { status.message().to_owned() };
+        let text = if status.source().is_some() {
+            last.to_string()
+        } else {
+            status.message().to_owned()
+        };
         // "Connection refused (os error 111)": the number says nothing more.
-        Self(text.split(" (os error").next().unwrap_or_default().to_owned())
+        Self(
+            text.split(" (os error")
+                .next()
+                .unwrap_or_default()
+                .to_owned(),
+        )
     }
 }
 

@@ -29,7 +29,11 @@ impl Link {
 
     /// Follows a jump of the delay at once. A single measurement has a bound, because it may include retransmissions.
     fn estimate(&self) -> Option<Duration> {
-        self.shortest().max(self.samples.front().map(|newest| MAX_ROUND_TRIP.min(*newest)))
+        self.shortest().max(
+            self.samples
+                .front()
+                .map(|newest| MAX_ROUND_TRIP.min(*newest)),
+        )
     }
 }
 
@@ -53,15 +57,24 @@ impl RoundTrips {
 
     /// The round trips for operators: without retransmissions and handshakes.
     pub(super) fn shortest(&self) -> BTreeMap<ServerId, Duration> {
-        self.links().iter().filter_map(|(server, link)| Some((*server, link.shortest()?))).collect()
+        self.links()
+            .iter()
+            .filter_map(|(server, link)| Some((*server, link.shortest()?)))
+            .collect()
     }
 
     /// The round trip for the timeout of a call. After a timeout the link counts as long, because its delay may have jumped.
     pub(super) fn for_call(&self, server: ServerId) -> Duration {
         let links = self.links();
-        let Some(link) = links.get(&server) else { return MAX_ROUND_TRIP };
+        let Some(link) = links.get(&server) else {
+            return MAX_ROUND_TRIP;
+        };
         let estimate = link.estimate().unwrap_or(MAX_ROUND_TRIP);
-        if link.timed_out { estimate.max(MAX_ROUND_TRIP) } else { estimate }
+        if link.timed_out {
+            estimate.max(MAX_ROUND_TRIP)
+        } else {
+            estimate
+        }
     }
 
     /// The last known round trip to `server`, or else the longest one.
@@ -72,7 +85,11 @@ impl RoundTrips {
 
     /// The round trip to the most distant server; zero without a measurement.
     pub(crate) fn longest(&self) -> Duration {
-        self.links().values().filter_map(Link::estimate).max().unwrap_or_default()
+        self.links()
+            .values()
+            .filter_map(Link::estimate)
+            .max()
+            .unwrap_or_default()
     }
 
     fn links(&self) -> MutexGuard<'_, BTreeMap<ServerId, Link>> {
@@ -92,7 +109,10 @@ mod tests {
         let round_trips = RoundTrips::default();
         round_trips.record(SERVER, NEAR);
         round_trips.record_timeout(SERVER);
-        assert_eq!((round_trips.for_call(SERVER), round_trips.estimate(SERVER)), (MAX_ROUND_TRIP, NEAR));
+        assert_eq!(
+            (round_trips.for_call(SERVER), round_trips.estimate(SERVER)),
+            (MAX_ROUND_TRIP, NEAR)
+        );
         round_trips.record(SERVER, NEAR);
         assert_eq!(round_trips.for_call(SERVER), NEAR);
     }

@@ -15,9 +15,9 @@ use tonic::{Code, Request, Response, Status};
 
 use super::transport::Rpc;
 use super::wire::{
-    AppendRequest, AppendResult, Committed, InfoRequest, InstallRequest, InstallResult, MembershipRequest,
-    MembershipResult, ProposeRefusal, ProposeRequest, TakeOverRequest, TakeOverResponse, VoteRequest,
-    VoteResult,
+    AppendRequest, AppendResult, Committed, InfoRequest, InstallRequest, InstallResult,
+    MembershipRequest, MembershipResult, ProposeRefusal, ProposeRequest, TakeOverRequest,
+    TakeOverResponse, VoteRequest, VoteResult,
 };
 use crate::node::DiskStatus;
 use crate::node::election::Elections;
@@ -71,7 +71,10 @@ fn write<T: Serialize>(response: &T) -> Result<Vec<u8>, HandlerError> {
 impl RaftService {
     /// Handles one call, and returns the encoded response.
     pub(crate) async fn handle(&self, rpc: Rpc, payload: &[u8]) -> Result<Vec<u8>, HandlerError> {
-        if matches!(rpc, Rpc::Append | Rpc::Heartbeat | Rpc::Vote | Rpc::Install | Rpc::TakeOver) {
+        if matches!(
+            rpc,
+            Rpc::Append | Rpc::Heartbeat | Rpc::Vote | Rpc::Install | Rpc::TakeOver
+        ) {
             // Only a member may vote or acknowledge entries.
             let admitted = self.gate.admit().await;
             admitted.map_err(|state| HandlerError::NotAMember(self.me, state))?;
@@ -79,7 +82,11 @@ impl RaftService {
         match rpc {
             Rpc::Append | Rpc::Heartbeat => {
                 let mut request = read::<AppendRequest>(payload)?;
-                let disk = if request.entries.is_empty() { Ok(()) } else { self.check_disk() };
+                let disk = if request.entries.is_empty() {
+                    Ok(())
+                } else {
+                    self.check_disk()
+                };
                 if disk.is_err() {
                     // The leader and the committed index are still accepted.
                     request.entries.clear();
@@ -105,7 +112,11 @@ impl RaftService {
             Rpc::ServerInfo => {
                 let InfoRequest {} = read(payload)?;
                 let started = Instant::now();
-                let mut info = self.gate.server_info(&self.raft).await.ok_or(HandlerError::Stopped)?;
+                let mut info = self
+                    .gate
+                    .server_info(&self.raft)
+                    .await
+                    .ok_or(HandlerError::Stopped)?;
                 info.view = self.elections.view().await.ok_or(HandlerError::Stopped)?;
                 info.view.handling_time = started.elapsed();
                 write(&info)
@@ -115,7 +126,11 @@ impl RaftService {
                 let response: MembershipResult = self.manager.handle(request).await;
                 write(&response)
             }
-            Rpc::TakeOver => write(&self.take_over(read::<TakeOverRequest>(payload)?.vote).await?),
+            Rpc::TakeOver => write(
+                &self
+                    .take_over(read::<TakeOverRequest>(payload)?.vote)
+                    .await?,
+            ),
             Rpc::Share => {
                 self.shared_data.received(payload);
                 Ok(Vec::new())
@@ -126,11 +141,19 @@ impl RaftService {
     /// Commits the commands of each origin separately, and answers when all are committed.
     async fn propose(&self, request: ProposeRequest) -> Result<Committed, ProposeError> {
         let proposals = request.split().into_iter().map(|(origin, commands)| {
-            self.proposer.propose(origin, commands, ProposalRoute::LeaderOnly, FORWARD_TIMEOUT)
+            self.proposer
+                .propose(origin, commands, ProposalRoute::LeaderOnly, FORWARD_TIMEOUT)
         });
-        let parts: Vec<Committed> = join_all(proposals).await.into_iter().collect::<Result<_, _>>()?;
+        let parts: Vec<Committed> = join_all(proposals)
+            .await
+            .into_iter()
+            .collect::<Result<_, _>>()?;
         Ok(Committed {
-            revision: parts.iter().map(|part| part.revision).max().unwrap_or_default(),
+            revision: parts
+                .iter()
+                .map(|part| part.revision)
+                .max()
+                .unwrap_or_default(),
             outcomes: parts.into_iter().flat_map(|part| part.outcomes).collect(),
         })
     }
@@ -138,7 +161,11 @@ impl RaftService {
     /// Refuses new entries on a full disk. To the leader, this server then looks unreachable; it still
     /// accepts heartbeats and commits.
     fn check_disk(&self) -> Result<(), HandlerError> {
-        if self.disk_status.borrow().low { Err(HandlerError::DiskFull(self.me)) } else { Ok(()) }
+        if self.disk_status.borrow().low {
+            Err(HandlerError::DiskFull(self.me))
+        } else {
+            Ok(())
+        }
     }
 
     async fn take_over(&self, vote: Vote) -> Result<TakeOverResponse, HandlerError> {
@@ -147,11 +174,19 @@ impl RaftService {
         if present > vote || vote.leader_id.node_id != node_id(self.me) {
             return Ok(TakeOverResponse::Outdated);
         }
-        self.raft.trigger().elect().await.map_err(|_| HandlerError::Stopped)?;
+        self.raft
+            .trigger()
+            .elect()
+            .await
+            .map_err(|_| HandlerError::Stopped)?;
         Ok(TakeOverResponse::Started)
     }
 
-    async fn serve(&self, rpc: Rpc, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
+    async fn serve(
+        &self,
+        rpc: Rpc,
+        request: Request<RaftMessage>,
+    ) -> Result<Response<RaftMessage>, Status> {
         let error = match self.handle(rpc, &request.into_inner().payload).await {
             Ok(payload) => return Ok(Response::new(RaftMessage { payload })),
             Err(error) => error,
@@ -180,7 +215,10 @@ fn refusal(error: &ProposeError) -> ProposeRefusal {
 
 #[tonic::async_trait]
 impl RaftRpc for RaftService {
-    async fn append_entries(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
+    async fn append_entries(
+        &self,
+        request: Request<RaftMessage>,
+    ) -> Result<Response<RaftMessage>, Status> {
         self.serve(Rpc::Append, request).await
     }
 
@@ -188,11 +226,17 @@ impl RaftRpc for RaftService {
         self.serve(Rpc::Vote, request).await
     }
 
-    async fn install_snapshot(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
+    async fn install_snapshot(
+        &self,
+        request: Request<RaftMessage>,
+    ) -> Result<Response<RaftMessage>, Status> {
         self.serve(Rpc::Install, request).await
     }
 
-    async fn propose(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
+    async fn propose(
+        &self,
+        request: Request<RaftMessage>,
+    ) -> Result<Response<RaftMessage>, Status> {
         self.serve(Rpc::Propose, request).await
     }
 
@@ -204,7 +248,10 @@ impl RaftRpc for RaftService {
         self.serve(Rpc::Membership, request).await
     }
 
-    async fn take_over(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
+    async fn take_over(
+        &self,
+        request: Request<RaftMessage>,
+    ) -> Result<Response<RaftMessage>, Status> {
         self.serve(Rpc::TakeOver, request).await
     }
 

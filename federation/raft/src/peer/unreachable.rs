@@ -20,13 +20,18 @@ impl UnreachablePeers {
             Some(error) if unreachable.insert(target) => {
                 tracing::warn!(server = %target, error = %chain(error), "server does not answer");
             }
-            None if unreachable.remove(&target) => tracing::info!(server = %target, "server answers again"),
+            None if unreachable.remove(&target) => {
+                tracing::info!(server = %target, "server answers again")
+            }
             _ => {}
         }
     }
 
     /// All unreachable servers.
     pub(crate) fn servers(&self) -> BTreeSet<ServerId> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }

@@ -21,14 +21,20 @@ pub(crate) type AppendResult = Result<AppendEntriesResponse<u64>, RaftError<u64>
 pub(crate) type VoteRequest = openraft::raft::VoteRequest<u64>;
 pub(crate) type VoteResult = Result<VoteResponse<u64>, RaftError<u64>>;
 pub(crate) type InstallRequest = InstallSnapshotRequest<TypeConfig>;
-pub(crate) type InstallResult = Result<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>>;
+pub(crate) type InstallResult =
+    Result<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>>;
 pub(crate) type ProposeResult = Result<Committed, ProposeRefusal>;
 pub(crate) type MembershipResult = Result<MembershipChange, MembershipRefusal>;
 
 /// An append request that only carries a vote. Its previous entry exists nowhere, so no log changes.
 pub(crate) fn vote_only(vote: Vote) -> AppendRequest {
     let nowhere = LogId::new(vote.leader_id, u64::MAX);
-    AppendRequest { vote, prev_log_id: Some(nowhere), entries: Vec::new(), leader_commit: None }
+    AppendRequest {
+        vote,
+        prev_log_id: Some(nowhere),
+        entries: Vec::new(),
+        leader_commit: None,
+    }
 }
 
 /// Commands that a follower forwards to the leader.
@@ -51,13 +57,21 @@ pub(crate) struct Part {
 impl ProposeRequest {
     /// Splits the commands by origin. If the parts do not match the commands, all commands get the same origin.
     pub(crate) fn split(self) -> Vec<(Origin, Vec<Command>)> {
-        let Self { mut commands, parts } = self;
-        let total = parts.iter().try_fold(0usize, |sum, part| sum.checked_add(part.commands));
+        let Self {
+            mut commands,
+            parts,
+        } = self;
+        let total = parts
+            .iter()
+            .try_fold(0usize, |sum, part| sum.checked_add(part.commands));
         if total != Some(commands.len()) {
             return vec![(Origin::of(&commands), commands)];
         }
         let mut rest = commands.drain(..);
-        parts.into_iter().map(|part| (part.origin, rest.by_ref().take(part.commands).collect())).collect()
+        parts
+            .into_iter()
+            .map(|part| (part.origin, rest.by_ref().take(part.commands).collect()))
+            .collect()
     }
 }
 
@@ -196,25 +210,52 @@ mod tests {
 
     fn renew(cluster: &str) -> Command {
         let instance = "0".repeat(32).parse().unwrap();
-        Command::RenewLease { cluster: cluster.parse().unwrap(), instance }
+        Command::RenewLease {
+            cluster: cluster.parse().unwrap(),
+            instance,
+        }
     }
 
     #[test]
     fn forwarded_commands_are_split_by_origin() {
         let (east, west) = (renew("east"), renew("west"));
-        let commands = vec![east.clone(), east.clone(), west.clone(), Command::ExpireLeases];
-        let part = |origin: &Origin, commands| Part { origin: origin.clone(), commands };
+        let commands = vec![
+            east.clone(),
+            east.clone(),
+            west.clone(),
+            Command::ExpireLeases,
+        ];
+        let part = |origin: &Origin, commands| Part {
+            origin: origin.clone(),
+            commands,
+        };
         let (of_east, of_west) = (Origin::of(&commands), Origin::of(&commands[2..]));
-        let parts = vec![part(&of_east, 2), part(&of_west, 1), part(&Origin::Others, 1)];
-        let split = ProposeRequest { commands: commands.clone(), parts: parts.clone() }.split();
+        let parts = vec![
+            part(&of_east, 2),
+            part(&of_west, 1),
+            part(&Origin::Others, 1),
+        ];
+        let split = ProposeRequest {
+            commands: commands.clone(),
+            parts: parts.clone(),
+        }
+        .split();
         let expected = [
             (of_east.clone(), vec![east.clone(), east]),
             (of_west, vec![west]),
             (Origin::Others, vec![Command::ExpireLeases]),
         ];
         assert_eq!(split, expected);
-        for parts in [Vec::new(), parts[..2].to_vec(), vec![part(&of_east, usize::MAX), part(&of_east, 5)]] {
-            let split = ProposeRequest { commands: commands.clone(), parts }.split();
+        for parts in [
+            Vec::new(),
+            parts[..2].to_vec(),
+            vec![part(&of_east, usize::MAX), part(&of_east, 5)],
+        ] {
+            let split = ProposeRequest {
+                commands: commands.clone(),
+                parts,
+            }
+            .split();
             assert_eq!(split, [(of_east.clone(), commands.clone())]);
         }
     }
@@ -225,16 +266,28 @@ mod tests {
         struct Before {
             commands: Vec<Command>,
         }
-        let bytes = encode(&Before { commands: vec![renew("east")] }).unwrap();
+        let bytes = encode(&Before {
+            commands: vec![renew("east")],
+        })
+        .unwrap();
         let read: ProposeRequest = decode(&bytes).unwrap();
-        assert_eq!(read, ProposeRequest { commands: vec![renew("east")], parts: Vec::new() });
+        assert_eq!(
+            read,
+            ProposeRequest {
+                commands: vec![renew("east")],
+                parts: Vec::new()
+            }
+        );
     }
 
     /// Servers of earlier versions know these names.
     #[test]
     fn names_on_the_wire_are_stable() {
         fn has<T: Serialize>(value: &T, name: &str) -> bool {
-            encode(value).unwrap().windows(name.len()).any(|bytes| bytes == name.as_bytes())
+            encode(value)
+                .unwrap()
+                .windows(name.len())
+                .any(|bytes| bytes == name.as_bytes())
         }
         let info = ServerInfo {
             store: StoreId(1),
@@ -248,14 +301,23 @@ mod tests {
             view: GroupView::default(),
         };
         assert!(has(&info, "founders") && has(&info, "seats"));
-        assert!(has(&TakeOverResponse::Started, "Stands") && has(&TakeOverResponse::Outdated, "Late"));
+        assert!(
+            has(&TakeOverResponse::Started, "Stands") && has(&TakeOverResponse::Outdated, "Late")
+        );
         let unreachable = MembershipError::Unreachable {
             server: ServerId(1),
             address: String::new(),
             problem: String::new(),
         };
-        let few = MembershipError::TooFew { answering: 1, needed: 2, unreachable: Vec::new() };
-        let failed = MembershipError::TransferFailed { target: ServerId(1), leader: None };
+        let few = MembershipError::TooFew {
+            answering: 1,
+            needed: 2,
+            unreachable: Vec::new(),
+        };
+        let failed = MembershipError::TransferFailed {
+            target: ServerId(1),
+            leader: None,
+        };
         assert!(has(&unreachable, "Silent") && has(&few, "silent") && has(&failed, "NotTaken"));
     }
 }

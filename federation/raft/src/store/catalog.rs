@@ -18,7 +18,13 @@ pub trait ApplyHooks: Debug + Send + Sync {
     }
 
     /// Called after the entry at `revision` led to `state`. Entries of Raft itself have no batch.
-    fn applied(&self, revision: Revision, batch: Option<&Batch>, outcomes: &[Outcome], state: &State);
+    fn applied(
+        &self,
+        revision: Revision,
+        batch: Option<&Batch>,
+        outcomes: &[Outcome],
+        state: &State,
+    );
 
     /// Called before a snapshot replaces the state with `state`.
     fn replaced(&self, state: &State);
@@ -60,9 +66,20 @@ pub(crate) struct LastBatch {
 impl CatalogStore {
     /// Creates an empty catalog that keeps at most `ring` changes.
     pub(crate) fn new(ring: usize, metrics: Metrics) -> Self {
-        let inner = Inner { state: State::default(), changes: ChangeLog::new(ring, Revision(0)), last: None };
+        let inner = Inner {
+            state: State::default(),
+            changes: ChangeLog::new(ring, Revision(0)),
+            last: None,
+        };
         let zero = || watch::Sender::new(Revision(0));
-        Self { inner: RwLock::new(inner), applied: zero(), last_change: zero(), ring, metrics, hooks: None }
+        Self {
+            inner: RwLock::new(inner),
+            applied: zero(),
+            last_change: zero(),
+            ring,
+            metrics,
+            hooks: None,
+        }
     }
 
     /// Sets the hooks around the state machine.
@@ -88,7 +105,10 @@ impl CatalogStore {
 
     /// The last applied batch, if any.
     pub(crate) fn last_batch(&self) -> Option<LastBatch> {
-        self.inner.read().unwrap_or_else(PoisonError::into_inner).last
+        self.inner
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .last
     }
 
     /// Applies entries in order under one lock, then publishes the last revision.
@@ -98,7 +118,11 @@ impl CatalogStore {
     ) -> Vec<Applied> {
         let started = Instant::now();
         let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
-        let Inner { state, changes, last } = &mut *inner;
+        let Inner {
+            state,
+            changes,
+            last,
+        } = &mut *inner;
         let mut results = Vec::new();
         let mut last_change = None;
         for (revision, batch) in entries {
@@ -114,14 +138,21 @@ impl CatalogStore {
                 Some(hooks) => hooks.apply(state, revision, batch),
                 None => state.apply(revision, batch),
             };
-            *last = Some(LastBatch { revision, at: state.now(), seen: Instant::now() });
+            *last = Some(LastBatch {
+                revision,
+                at: state.now(),
+                seen: Instant::now(),
+            });
             if let Some(hooks) = &self.hooks {
                 hooks.applied(revision, Some(batch), &applied.outcomes, state);
             }
             if !applied.changed.is_empty() {
                 last_change = Some(revision);
             }
-            results.push(Applied { outcomes: std::mem::take(&mut applied.outcomes), ..Applied::default() });
+            results.push(Applied {
+                outcomes: std::mem::take(&mut applied.outcomes),
+                ..Applied::default()
+            });
             changes.record(revision, state.now(), applied);
         }
         let revision = inner.state.revision();
@@ -140,13 +171,21 @@ impl CatalogStore {
         let revision = state.revision();
         let changes = ChangeLog::resume(self.ring, revision, tail);
         // The age of the snapshot's last batch is unknown.
-        let last = Some(LastBatch { revision: Revision(0), at: at.max(state.now()), seen: Instant::now() });
+        let last = Some(LastBatch {
+            revision: Revision(0),
+            at: at.max(state.now()),
+            seen: Instant::now(),
+        });
         self.metrics.snapshot_of(at);
         if let Some(hooks) = &self.hooks {
             hooks.replaced(&state);
         }
         let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
-        *inner = Inner { changes, state, last };
+        *inner = Inner {
+            changes,
+            state,
+            last,
+        };
         drop(inner);
         self.applied.send_replace(revision);
         self.last_change.send_replace(revision);
@@ -159,6 +198,10 @@ impl CatalogStore {
     /// Copies the state, its recent changes and the time of the last batch. The copy shares most of its data.
     pub(crate) fn copy(&self) -> (State, ChangeLog, UnixMillis) {
         let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner);
-        (inner.state.clone(), inner.changes.clone(), inner.last.map_or(UnixMillis(0), |last| last.at))
+        (
+            inner.state.clone(),
+            inner.changes.clone(),
+            inner.last.map_or(UnixMillis(0), |last| last.at),
+        )
     }
 }

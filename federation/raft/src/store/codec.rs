@@ -57,12 +57,18 @@ mod tests {
             cluster: "east".parse().unwrap(),
             instance: "0123456789abcdef0123456789abcdef".parse().unwrap(),
         };
-        Batch { at: UnixMillis(7), commands: vec![renew, Command::ExpireLeases] }
+        Batch {
+            at: UnixMillis(7),
+            commands: vec![renew, Command::ExpireLeases],
+        }
     }
 
     #[test]
     fn codec_round_trips() {
-        assert_eq!(decode::<Batch>(&encode(&batch()).unwrap()).unwrap(), batch());
+        assert_eq!(
+            decode::<Batch>(&encode(&batch()).unwrap()).unwrap(),
+            batch()
+        );
     }
 
     #[test]
@@ -70,7 +76,10 @@ mod tests {
         assert!(matches!(decode::<Batch>(&[]), Err(CodecError::Empty)));
         let mut newer = encode(&batch()).unwrap();
         newer[0] = VERSION + 1;
-        assert!(matches!(decode::<Batch>(&newer), Err(CodecError::Version { found: 2 })));
+        assert!(matches!(
+            decode::<Batch>(&newer),
+            Err(CodecError::Version { found: 2 })
+        ));
     }
 
     proptest! {

@@ -44,48 +44,80 @@ impl Db {
         let dir = disk.path();
         let file_error = |doing| {
             let path = dir.to_owned();
-            move |source| StoreError::File { path, doing, source }
+            move |source| StoreError::File {
+                path,
+                doing,
+                source,
+            }
         };
         let owner = disk.marker().map_err(file_error("read"))?;
         if let Some(text) = &owner {
             check_marker(dir, text, identity)?;
             if !disk.has_engine() {
-                return Err(StoreError::Lost { path: dir.to_owned() });
+                return Err(StoreError::Lost {
+                    path: dir.to_owned(),
+                });
             }
         }
 
         let engine = disk.engine().map_err(|error| match error {
-            OpenError::InUse => StoreError::InUse { path: dir.to_owned() },
-            OpenError::Damaged => {
-                StoreError::damaged(dir, "data that the storage engine needs to read its file".to_owned())
-            }
+            OpenError::InUse => StoreError::InUse {
+                path: dir.to_owned(),
+            },
+            OpenError::Damaged => StoreError::damaged(
+                dir,
+                "data that the storage engine needs to read its file".to_owned(),
+            ),
             OpenError::Engine(error) => StoreError::engine("opening the log")(error),
         })?;
         let engine: Arc<dyn Engine> = engine.into();
         let file = disk.watermark_file(owner.is_none());
         let watermark_file = file
             .and_then(|file| WatermarkFile::open(file, owner.is_none()))
-            .map_err(|source| StoreError::damaged(dir, format!("the watermark of its log ({source})")))?;
+            .map_err(|source| {
+                StoreError::damaged(dir, format!("the watermark of its log ({source})"))
+            })?;
         let watermark = watermark_file.watermark();
         let executor = disk.executor();
-        let flusher = Arc::new(Flusher::start(Arc::clone(&engine), executor, dir, watermark_file, flushes)?);
-        let this = Self { engine, flusher, executor, watermark, dir: dir.into() };
+        let flusher = Arc::new(Flusher::start(
+            Arc::clone(&engine),
+            executor,
+            dir,
+            watermark_file,
+            flushes,
+        )?);
+        let this = Self {
+            engine,
+            flusher,
+            executor,
+            watermark,
+            dir: dir.into(),
+        };
 
         let found = this.engine.get(Tree::Meta, META_IDENTITY.as_bytes());
         match found.map_err(StoreError::engine("reading the identity"))? {
             Some(text) => check_marker(dir, &String::from_utf8_lossy(&text), identity)?,
             // The marker is written last. An engine without an identity beside a marker is therefore not the
             // original one.
-            None if owner.is_some() => return Err(StoreError::Lost { path: dir.to_owned() }),
+            None if owner.is_some() => {
+                return Err(StoreError::Lost {
+                    path: dir.to_owned(),
+                });
+            }
             None => {
                 let failed = StoreError::engine("tracker the identity");
                 let text = Marker::text(identity).into_bytes();
-                let written = this.engine.apply(Tree::Meta, vec![(META_IDENTITY.into(), Some(text))]);
-                written.and_then(|()| this.engine.flush_now()).map_err(failed)?;
+                let written = this
+                    .engine
+                    .apply(Tree::Meta, vec![(META_IDENTITY.into(), Some(text))]);
+                written
+                    .and_then(|()| this.engine.flush_now())
+                    .map_err(failed)?;
             }
         }
         if owner.is_none() {
-            disk.write_marker(&Marker::text(identity)).map_err(file_error("written"))?;
+            disk.write_marker(&Marker::text(identity))
+                .map_err(file_error("written"))?;
         }
         Ok(this)
     }
@@ -123,7 +155,10 @@ impl Db {
 
     /// Compares the vote and the last log entry with the watermark, as read when the directory was opened.
     pub(super) fn check(&self, vote: Option<Vote>, last: Option<u64>) -> Result<(), StoreError> {
-        let Watermark { vote: expected_vote, last: expected_last } = self.watermark;
+        let Watermark {
+            vote: expected_vote,
+            last: expected_last,
+        } = self.watermark;
         let vote = vote.unwrap_or_default();
         // Two votes of the same term for different candidates have no order.
         if vote.partial_cmp(&expected_vote).is_none_or(Ordering::is_lt) {
@@ -131,7 +166,10 @@ impl Db {
         }
         let found = last.unwrap_or_default();
         if found < expected_last {
-            return Err(self.damaged(format!("entries {} to {expected_last} of its log", found + 1)));
+            return Err(self.damaged(format!(
+                "entries {} to {expected_last} of its log",
+                found + 1
+            )));
         }
         Ok(())
     }
@@ -157,24 +195,41 @@ impl Db {
     }
 
     /// Reads a metadata value.
-    pub(super) fn get<T: DeserializeOwned>(&self, key: &'static str) -> Result<Option<T>, StoreError> {
-        let found =
-            self.engine.get(Tree::Meta, key.as_bytes()).map_err(StoreError::engine("reading a value"))?;
+    pub(super) fn get<T: DeserializeOwned>(
+        &self,
+        key: &'static str,
+    ) -> Result<Option<T>, StoreError> {
+        let found = self
+            .engine
+            .get(Tree::Meta, key.as_bytes())
+            .map_err(StoreError::engine("reading a value"))?;
         let value = found.map(|bytes| decode(&bytes));
-        value.transpose().map_err(|source| StoreError::Corrupt { what: key.to_owned(), source })
+        value.transpose().map_err(|source| StoreError::Corrupt {
+            what: key.to_owned(),
+            source,
+        })
     }
 
     /// Writes a metadata value, without flushing.
     pub(super) fn put<T: Serialize>(&self, key: &'static str, value: &T) -> Result<(), StoreError> {
         let bytes = encode(value).map_err(|source| StoreError::Encode { what: key, source })?;
         let write = (key.into(), Some(bytes));
-        self.engine.apply(Tree::Meta, vec![write]).map_err(StoreError::engine("tracker a value"))
+        self.engine
+            .apply(Tree::Meta, vec![write])
+            .map_err(StoreError::engine("tracker a value"))
     }
 
     /// Writes encoded entries atomically, without flushing.
-    pub(super) fn append(&self, entries: impl IntoIterator<Item = (u64, Vec<u8>)>) -> Result<(), StoreError> {
-        let writes = entries.into_iter().map(|(index, bytes)| (index.to_be_bytes().into(), Some(bytes)));
-        self.engine.apply(Tree::Log, writes.collect()).map_err(StoreError::engine("appending to the log"))
+    pub(super) fn append(
+        &self,
+        entries: impl IntoIterator<Item = (u64, Vec<u8>)>,
+    ) -> Result<(), StoreError> {
+        let writes = entries
+            .into_iter()
+            .map(|(index, bytes)| (index.to_be_bytes().into(), Some(bytes)));
+        self.engine
+            .apply(Tree::Log, writes.collect())
+            .map_err(StoreError::engine("appending to the log"))
     }
 
     /// Reads the encoded entries in `[start, end)`, in order.
@@ -184,7 +239,11 @@ impl Db {
         end: Option<u64>,
     ) -> impl Iterator<Item = Result<(u64, Vec<u8>), StoreError>> + use<> {
         let end = end.map(u64::to_be_bytes);
-        let range = self.engine.range(Tree::Log, &start.to_be_bytes(), end.as_ref().map(<[u8; 8]>::as_slice));
+        let range = self.engine.range(
+            Tree::Log,
+            &start.to_be_bytes(),
+            end.as_ref().map(<[u8; 8]>::as_slice),
+        );
         range.map(|found| {
             let (key, bytes) = found.map_err(StoreError::engine("reading the log"))?;
             Ok((index_of(&key), bytes))
@@ -193,43 +252,66 @@ impl Db {
 
     /// Reads the last encoded entry.
     pub(super) fn last_entry(&self) -> Result<Option<(u64, Vec<u8>)>, StoreError> {
-        let last = self.engine.last(Tree::Log).map_err(StoreError::engine("reading the log"))?;
+        let last = self
+            .engine
+            .last(Tree::Log)
+            .map_err(StoreError::engine("reading the log"))?;
         Ok(last.map(|(key, bytes)| (index_of(&key), bytes)))
     }
 
     /// Removes the entries in `[start, end)` atomically, without flushing.
     pub(super) fn remove(&self, start: u64, end: Option<u64>) -> Result<(), StoreError> {
-        let writes: Result<Vec<Write>, StoreError> =
-            self.entries(start, end).map(|entry| Ok((entry?.0.to_be_bytes().into(), None))).collect();
-        self.engine.apply(Tree::Log, writes?).map_err(StoreError::engine("removing from the log"))
+        let writes: Result<Vec<Write>, StoreError> = self
+            .entries(start, end)
+            .map(|entry| Ok((entry?.0.to_be_bytes().into(), None)))
+            .collect();
+        self.engine
+            .apply(Tree::Log, writes?)
+            .map_err(StoreError::engine("removing from the log"))
     }
 
     /// Reads a value of the snapshot.
     pub(super) fn snapshot_value(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.engine.get(Tree::Snapshot, key).map_err(StoreError::engine("reading the snapshot"))
+        self.engine
+            .get(Tree::Snapshot, key)
+            .map_err(StoreError::engine("reading the snapshot"))
     }
 
     /// Writes values of the snapshot atomically, without flushing.
     pub(super) fn put_snapshot(&self, writes: Vec<Write>) -> Result<(), StoreError> {
-        self.engine.apply(Tree::Snapshot, writes).map_err(StoreError::engine("tracker the snapshot"))
+        self.engine
+            .apply(Tree::Snapshot, writes)
+            .map_err(StoreError::engine("tracker the snapshot"))
     }
 }
 
 /// Converts a log key to its index. Keys have eight bytes; only a damaged one is shorter, and reading its
 /// entry fails.
 fn index_of(key: &[u8]) -> u64 {
-    key.iter().take(8).fold(0, |index, byte| (index << 8) | u64::from(*byte))
+    key.iter()
+        .take(8)
+        .fold(0, |index, byte| (index << 8) | u64::from(*byte))
 }
 
 fn check_marker(dir: &Path, text: &str, expected: &StoreIdentity) -> Result<(), StoreError> {
     let path: PathBuf = dir.to_owned();
     match Marker::parse(text) {
-        Some(Marker { format, identity: None }) => {
-            Err(StoreError::NewerFormat { path, found: format, supported: FORMAT })
-        }
-        Some(Marker { identity: Some(found), .. }) if &found != expected => {
-            Err(StoreError::WrongOwner { path, found, expected: expected.clone() })
-        }
+        Some(Marker {
+            format,
+            identity: None,
+        }) => Err(StoreError::NewerFormat {
+            path,
+            found: format,
+            supported: FORMAT,
+        }),
+        Some(Marker {
+            identity: Some(found),
+            ..
+        }) if &found != expected => Err(StoreError::WrongOwner {
+            path,
+            found,
+            expected: expected.clone(),
+        }),
         Some(_) => Ok(()),
         None => Err(StoreError::Corrupt {
             what: "identity of the data directory".to_owned(),

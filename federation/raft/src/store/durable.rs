@@ -19,11 +19,17 @@ struct Pending {
 
 impl Pending {
     fn add(&mut self, first: u64, last: u64) {
-        self.range = Some(self.range.map_or((first, last), |(earlier, _)| (earlier, last)));
+        self.range = Some(
+            self.range
+                .map_or((first, last), |(earlier, _)| (earlier, last)),
+        );
     }
 
     fn remove_up_to(&mut self, index: u64) {
-        self.range = self.range.filter(|(_, last)| *last > index).map(|(_, last)| (index + 1, last));
+        self.range = self
+            .range
+            .filter(|(_, last)| *last > index)
+            .map(|(_, last)| (index + 1, last));
     }
 
     fn has_any_up_to(&self, index: u64) -> bool {
@@ -65,14 +71,19 @@ impl DurabilityTracker {
 
     /// Keeps the first error: after a failed flush, no entry becomes durable.
     fn modify(&self, change: impl FnOnce(&mut Pending)) {
-        self.0.send_if_modified(|state| state.as_mut().map(change).is_ok());
+        self.0
+            .send_if_modified(|state| state.as_mut().map(change).is_ok());
     }
 }
 
 impl DurabilityWatch {
     /// Waits until no entry up to `index` is pending. Fails if a flush has failed.
     pub(crate) async fn wait_for(&self, index: u64) -> Result<(), StoreError> {
-        let settled = |state: &State| !state.as_ref().is_ok_and(|pending| pending.has_any_up_to(index));
+        let settled = |state: &State| {
+            !state
+                .as_ref()
+                .is_ok_and(|pending| pending.has_any_up_to(index))
+        };
         match self.0.clone().wait_for(settled).await.as_deref() {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(failed)) => Err(failed.clone().into()),
@@ -111,8 +122,16 @@ mod tests {
         let tracker = DurabilityTracker::new();
         let watch = tracker.durability();
         tracker.begin_flush(4, 4);
-        tracker.finish_flush(4, Err(FlushError::Engine(EngineError::io(std::io::Error::other("full")))));
+        tracker.finish_flush(
+            4,
+            Err(FlushError::Engine(EngineError::io(std::io::Error::other(
+                "full",
+            )))),
+        );
         tracker.finish_flush(4, Ok(()));
-        assert!(matches!(watch.wait_for(4).now_or_never(), Some(Err(StoreError::Engine { .. }))));
+        assert!(matches!(
+            watch.wait_for(4).now_or_never(),
+            Some(Err(StoreError::Engine { .. }))
+        ));
     }
 }

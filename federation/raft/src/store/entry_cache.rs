@@ -24,7 +24,9 @@ impl EntryCache {
     /// Adds the entry that was appended to the log. `bytes` is its encoded size.
     pub(super) fn push(&self, entry: Entry, bytes: usize) {
         let mut ring = self.ring();
-        let next = ring.last().is_none_or(|last| last.checked_add(1) == Some(entry.log_id.index));
+        let next = ring
+            .last()
+            .is_none_or(|last| last.checked_add(1) == Some(entry.log_id.index));
         if !next {
             ring.clear();
         }
@@ -140,7 +142,10 @@ mod tests {
             cache.push(entry(index), KEPT_BYTES / 3);
         }
         assert_eq!(indices(cache.get(7, None, usize::MAX)), None);
-        assert_eq!(indices(cache.get(8, None, usize::MAX)), Some(vec![8, 9, 10]));
+        assert_eq!(
+            indices(cache.get(8, None, usize::MAX)),
+            Some(vec![8, 9, 10])
+        );
     }
 
     proptest! {

@@ -134,7 +134,10 @@ pub enum StoreError {
 
 impl StoreError {
     pub(crate) fn damaged(dir: &Path, lost: String) -> Self {
-        Self::Damaged { path: dir.to_owned(), lost }
+        Self::Damaged {
+            path: dir.to_owned(),
+            lost,
+        }
     }
 
     pub(crate) fn engine(doing: &'static str) -> impl FnOnce(EngineError) -> Self {
@@ -143,7 +146,9 @@ impl StoreError {
 
     /// Converts to openraft's error, which stops the node.
     pub(crate) fn into_storage(self, subject: ErrorSubject<u64>, verb: ErrorVerb) -> StorageError {
-        StorageError::IO { source: StorageIOError::new(subject, verb, AnyError::new(&self)) }
+        StorageError::IO {
+            source: StorageIOError::new(subject, verb, AnyError::new(&self)),
+        }
     }
 
     pub(crate) fn into_io(self) -> std::io::Error {

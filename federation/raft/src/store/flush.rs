@@ -55,9 +55,11 @@ impl From<FlushError> for StoreError {
     fn from(error: FlushError) -> Self {
         match error {
             FlushError::Engine(error) => Self::engine("flushing to disk")(error),
-            FlushError::File(path, doing, error) => {
-                Self::File { path, doing, source: io::Error::new(error.kind(), error) }
-            }
+            FlushError::File(path, doing, error) => Self::File {
+                path,
+                doing,
+                source: io::Error::new(error.kind(), error),
+            },
         }
     }
 }
@@ -72,10 +74,17 @@ impl Flusher {
         watermark_file: WatermarkFile,
         durations: Histogram,
     ) -> Result<Self, StoreError> {
-        engine.flush_now().map_err(StoreError::engine("flushing to disk"))?;
+        engine
+            .flush_now()
+            .map_err(StoreError::engine("flushing to disk"))?;
         let tracker = Arc::new(DurabilityTracker::new());
-        let worker =
-            Worker { engine, dir: dir.to_owned(), watermark_file, durations, tracker: Arc::clone(&tracker) };
+        let worker = Worker {
+            engine,
+            dir: dir.to_owned(),
+            watermark_file,
+            durations,
+            tracker: Arc::clone(&tracker),
+        };
         let (requests, received) = mpsc::unbounded_channel();
         let thread = match executor {
             Executor::Runtime => {
@@ -89,19 +98,32 @@ impl Flusher {
                     source,
                 };
                 // The runtime only waits on the channel.
-                let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(failed)?;
+                let runtime = tokio::runtime::Builder::new_current_thread()
+                    .build()
+                    .map_err(failed)?;
                 let thread = std::thread::Builder::new().name("store-flush".to_owned());
-                Some(thread.spawn(move || runtime.block_on(worker.run(received))).map_err(failed)?)
+                Some(
+                    thread
+                        .spawn(move || runtime.block_on(worker.run(received)))
+                        .map_err(failed)?,
+                )
             }
         };
-        Ok(Self { requests: Some(requests), thread, tracker })
+        Ok(Self {
+            requests: Some(requests),
+            thread,
+            tracker,
+        })
     }
 
     /// Makes all earlier writes durable, then updates the watermark.
     pub(super) async fn flush(&self, update: WatermarkUpdate) -> Result<(), StoreError> {
         let (result, received) = oneshot::channel();
         self.send(FlushRequest::Notify(update, result))?;
-        received.await.map_err(|_| StoreError::NoFlusher)?.map_err(StoreError::from)
+        received
+            .await
+            .map_err(|_| StoreError::NoFlusher)?
+            .map_err(StoreError::from)
     }
 
     /// Starts to flush log entries that were just written. [`DurabilityWatch`] reports when they are durable.
@@ -116,8 +138,15 @@ impl Flusher {
 
     /// Fails only if the worker has panicked.
     fn send(&self, request: FlushRequest) -> Result<(), StoreError> {
-        let sent = self.requests.as_ref().is_some_and(|requests| requests.send(request).is_ok());
-        if sent { Ok(()) } else { Err(StoreError::NoFlusher) }
+        let sent = self
+            .requests
+            .as_ref()
+            .is_some_and(|requests| requests.send(request).is_ok());
+        if sent {
+            Ok(())
+        } else {
+            Err(StoreError::NoFlusher)
+        }
     }
 }
 
@@ -145,10 +174,16 @@ impl Worker {
     async fn run(mut self, mut received: mpsc::UnboundedReceiver<FlushRequest>) {
         while let Some(first) = received.recv().await {
             // A request that arrives during a flush may concern later writes, so it waits for the next flush.
-            let requests: Vec<FlushRequest> =
-                std::iter::once(first).chain(std::iter::from_fn(|| received.try_recv().ok())).collect();
-            let watermark = requests.iter().fold(self.watermark_file.watermark(), updated);
-            let flushed = self.flush().await.and_then(|()| self.write_watermark(watermark));
+            let requests: Vec<FlushRequest> = std::iter::once(first)
+                .chain(std::iter::from_fn(|| received.try_recv().ok()))
+                .collect();
+            let watermark = requests
+                .iter()
+                .fold(self.watermark_file.watermark(), updated);
+            let flushed = self
+                .flush()
+                .await
+                .and_then(|()| self.write_watermark(watermark));
             for request in requests {
                 match request {
                     // The caller may have stopped waiting.
@@ -168,8 +203,13 @@ impl Worker {
 
     /// Must follow a successful flush: the watermark never exceeds what is on disk.
     fn write_watermark(&mut self, watermark: Watermark) -> Result<(), FlushError> {
-        let failed =
-            |error| FlushError::File(self.dir.clone(), "updated with the log's watermark", Arc::new(error));
+        let failed = |error| {
+            FlushError::File(
+                self.dir.clone(),
+                "updated with the log's watermark",
+                Arc::new(error),
+            )
+        };
         self.watermark_file.write(watermark).map_err(failed)
     }
 }
@@ -178,9 +218,15 @@ impl Worker {
 fn updated(watermark: Watermark, request: &FlushRequest) -> Watermark {
     match request {
         FlushRequest::Entries(last) | FlushRequest::Notify(WatermarkUpdate::LastEntry(last), _) => {
-            Watermark { last: *last, ..watermark }
+            Watermark {
+                last: *last,
+                ..watermark
+            }
         }
-        FlushRequest::Notify(WatermarkUpdate::Vote(vote), _) => Watermark { vote: *vote, ..watermark },
+        FlushRequest::Notify(WatermarkUpdate::Vote(vote), _) => Watermark {
+            vote: *vote,
+            ..watermark
+        },
         FlushRequest::Notify(WatermarkUpdate::Unchanged, _) => watermark,
     }
 }

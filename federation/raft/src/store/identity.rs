@@ -20,7 +20,11 @@ pub struct StoreIdentity {
 
 impl fmt::Display for StoreIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "server {} of clusterset {}", self.server, self.clusterset)
+        write!(
+            f,
+            "server {} of clusterset {}",
+            self.server, self.clusterset
+        )
     }
 }
 
@@ -34,21 +38,31 @@ pub(crate) struct Marker {
 
 impl Marker {
     pub(crate) fn text(identity: &StoreIdentity) -> String {
-        format!("format {FORMAT}\nclusterset {}\nserver {}\n", identity.clusterset, identity.server)
+        format!(
+            "format {FORMAT}\nclusterset {}\nserver {}\n",
+            identity.clusterset, identity.server
+        )
     }
 
     /// Parses the text of an owner file; `None` if it is none.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let field = |name: &str| {
-            text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ').map(str::trim))
+            text.lines()
+                .find_map(|line| line.strip_prefix(name)?.strip_prefix(' ').map(str::trim))
         };
         let format: u32 = field("format")?.parse().ok()?;
         if format > FORMAT {
-            return Some(Self { format, identity: None });
+            return Some(Self {
+                format,
+                identity: None,
+            });
         }
         let clusterset = field("clusterset")?.parse().ok()?;
         let server = ServerId(field("server")?.parse().ok()?);
-        Some(Self { format, identity: Some(StoreIdentity { clusterset, server }) })
+        Some(Self {
+            format,
+            identity: Some(StoreIdentity { clusterset, server }),
+        })
     }
 }
 
@@ -58,15 +72,30 @@ mod tests {
 
     #[test]
     fn marker_round_trips() {
-        let identity = StoreIdentity { clusterset: "lab".parse().unwrap(), server: ServerId(3) };
+        let identity = StoreIdentity {
+            clusterset: "lab".parse().unwrap(),
+            server: ServerId(3),
+        };
         let marker = Marker::parse(&Marker::text(&identity));
-        assert_eq!(marker, Some(Marker { format: 1, identity: Some(identity) }));
+        assert_eq!(
+            marker,
+            Some(Marker {
+                format: 1,
+                identity: Some(identity)
+            })
+        );
     }
 
     #[test]
     fn marker_of_a_newer_format_is_recognized() {
         let marker = Marker::parse("format 9\nnodes {1,2}\n");
-        assert_eq!(marker, Some(Marker { format: 9, identity: None }));
+        assert_eq!(
+            marker,
+            Some(Marker {
+                format: 9,
+                identity: None
+            })
+        );
         assert_eq!(Marker::parse("# not ours\n"), None);
     }
 }

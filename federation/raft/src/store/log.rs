@@ -68,7 +68,10 @@ impl LogStore {
     /// Makes each purge wait for its snapshot. openraft 0.9 purges while the state machine still saves a snapshot from the leader, and a
     /// crash in between would leave neither.
     pub(super) fn purge_only_up_to(self, snapshot_end: watch::Receiver<Option<LogId>>) -> Self {
-        Self { snapshot_end: Some(snapshot_end), ..self }
+        Self {
+            snapshot_end: Some(snapshot_end),
+            ..self
+        }
     }
 
     /// Index of the last entry when the log was opened; zero if it was empty.
@@ -84,7 +87,9 @@ impl LogStore {
             let expected = last.map_or(0, |last| last.saturating_add(1));
             if key != expected {
                 let last_missing = key.saturating_sub(1);
-                return Err(self.db.damaged(format!("entries {expected} to {last_missing} of its log")));
+                return Err(self
+                    .db
+                    .damaged(format!("entries {expected} to {last_missing} of its log")));
             }
             decode_entry(key, &bytes)?;
             last = Some(key);
@@ -97,7 +102,12 @@ impl LogStore {
     }
 
     /// Reads entries from `start` to before `end`, at most `max_bytes` of them but at least one.
-    fn read(&self, start: u64, end: Option<u64>, max_bytes: usize) -> Result<Vec<Entry>, StoreError> {
+    fn read(
+        &self,
+        start: u64,
+        end: Option<u64>,
+        max_bytes: usize,
+    ) -> Result<Vec<Entry>, StoreError> {
         if let Some(entries) = self.cache.get(start, end, max_bytes) {
             return Ok(entries);
         }
@@ -117,16 +127,22 @@ impl LogStore {
     /// Whether this server wrote the entry as leader of the current term. After a restart, its own earlier
     /// entries are replicated by another leader.
     fn leads(&self, log_id: &LogId) -> bool {
-        self.vote.is_some_and(|vote| vote.committed && vote.leader_id == log_id.leader_id)
+        self.vote
+            .is_some_and(|vote| vote.committed && vote.leader_id == log_id.leader_id)
             && log_id.leader_id.node_id == self.me
     }
 
     fn state(&self) -> Result<LogState<TypeConfig>, StoreError> {
         let last_purged_log_id = self.purged()?;
         let last = self.db.last_entry()?;
-        let last = last.map(|(key, bytes)| decode_entry(key, &bytes)).transpose()?;
+        let last = last
+            .map(|(key, bytes)| decode_entry(key, &bytes))
+            .transpose()?;
         let last_log_id = last.map(|entry| entry.log_id).max(last_purged_log_id);
-        Ok(LogState { last_purged_log_id, last_log_id })
+        Ok(LogState {
+            last_purged_log_id,
+            last_log_id,
+        })
     }
 }
 
@@ -137,16 +153,28 @@ impl LogStore {
 /// entries with the same ids. The vote on disk stays unchanged.
 fn as_follower(vote: Vote, me: u64) -> Vote {
     let led = vote.committed && vote.leader_id.node_id == me;
-    if led { Vote { committed: false, ..vote } } else { vote }
+    if led {
+        Vote {
+            committed: false,
+            ..vote
+        }
+    } else {
+        vote
+    }
 }
 
 fn decode_entry(key: u64, bytes: &[u8]) -> Result<Entry, StoreError> {
-    let entry: Entry =
-        decode(bytes).map_err(|source| StoreError::Corrupt { what: format!("log entry {key}"), source })?;
+    let entry: Entry = decode(bytes).map_err(|source| StoreError::Corrupt {
+        what: format!("log entry {key}"),
+        source,
+    })?;
     if entry.log_id.index == key {
         Ok(entry)
     } else {
-        Err(StoreError::Misplaced { key, found: entry.log_id.index })
+        Err(StoreError::Misplaced {
+            key,
+            found: entry.log_id.index,
+        })
     }
 }
 
@@ -169,11 +197,17 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Excluded(end) => Some(*end),
             Bound::Unbounded => None,
         };
-        self.read(start, end, usize::MAX).map_err(logs(ErrorVerb::Read))
+        self.read(start, end, usize::MAX)
+            .map_err(logs(ErrorVerb::Read))
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
-        self.read(start, Some(end), READ_BYTES).map_err(logs(ErrorVerb::Read))
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> Result<Vec<Entry>, StorageError> {
+        self.read(start, Some(end), READ_BYTES)
+            .map_err(logs(ErrorVerb::Read))
     }
 }
 
@@ -192,7 +226,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let failed = |error: StoreError| error.into_storage(ErrorSubject::Vote, ErrorVerb::Write);
         self.db.put(VOTE, vote).map_err(failed)?;
         self.vote = Some(*vote);
-        self.db.flush_with(WatermarkUpdate::Vote(*vote)).await.map_err(failed)
+        self.db
+            .flush_with(WatermarkUpdate::Vote(*vote))
+            .await
+            .map_err(failed)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
@@ -203,19 +240,29 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// a restart; the saved one only lets the server apply entries sooner.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         let now = Instant::now();
-        if self.committed_saved.is_some_and(|saved| now < saved + COMMITTED_EVERY) {
+        if self
+            .committed_saved
+            .is_some_and(|saved| now < saved + COMMITTED_EVERY)
+        {
             return Ok(());
         }
         self.committed_saved = Some(now);
-        self.db.put(COMMITTED, &committed).map_err(logs(ErrorVerb::Write))
+        self.db
+            .put(COMMITTED, &committed)
+            .map_err(logs(ErrorVerb::Write))
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
-        let committed: Option<Option<LogId>> = self.db.get(COMMITTED).map_err(logs(ErrorVerb::Read))?;
+        let committed: Option<Option<LogId>> =
+            self.db.get(COMMITTED).map_err(logs(ErrorVerb::Read))?;
         Ok(committed.flatten())
     }
 
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), StorageError>
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        callback: LogFlushed<TypeConfig>,
+    ) -> Result<(), StorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -230,7 +277,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .iter()
             .map(|entry| {
                 let bytes = encode(entry);
-                let bytes = bytes.map_err(|source| StoreError::Encode { what: "log entry", source })?;
+                let bytes = bytes.map_err(|source| StoreError::Encode {
+                    what: "log entry",
+                    source,
+                })?;
                 Ok((entry.log_id.index, bytes))
             })
             .collect();
@@ -242,11 +292,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         if self.leads(&last) {
             // Followers receive the entry meanwhile. It takes effect only after this flush, see `durable.rs`.
-            self.db.flush_entries(first, last.index).map_err(logs(ErrorVerb::Write))?;
+            self.db
+                .flush_entries(first, last.index)
+                .map_err(logs(ErrorVerb::Write))?;
             callback.log_io_completed(Ok(()));
         } else {
             // The callback acknowledges the entries, so they must be on disk first.
-            let flushed = self.db.flush_with(WatermarkUpdate::LastEntry(last.index)).await;
+            let flushed = self
+                .db
+                .flush_with(WatermarkUpdate::LastEntry(last.index))
+                .await;
             callback.log_io_completed(flushed.map_err(StoreError::into_io));
         }
         Ok(())
@@ -256,8 +311,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.cache.truncate(log_id.index);
         let kept = WatermarkUpdate::LastEntry(log_id.index.saturating_sub(1));
-        self.db.flush_with(kept).await.map_err(logs(ErrorVerb::Delete))?;
-        self.db.remove(log_id.index, None).map_err(logs(ErrorVerb::Delete))?;
+        self.db
+            .flush_with(kept)
+            .await
+            .map_err(logs(ErrorVerb::Delete))?;
+        self.db
+            .remove(log_id.index, None)
+            .map_err(logs(ErrorVerb::Delete))?;
         self.db.flush().await.map_err(logs(ErrorVerb::Delete))
     }
 
@@ -265,13 +325,20 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// crash.
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         if let Some(snapshot_end) = &mut self.snapshot_end
-            && snapshot_end.wait_for(|end| *end >= Some(log_id)).await.is_err()
+            && snapshot_end
+                .wait_for(|end| *end >= Some(log_id))
+                .await
+                .is_err()
         {
             return Err(logs(ErrorVerb::Delete)(StoreError::SnapshotNotSaved));
         }
         self.cache.purge(log_id.index);
-        self.db.put(PURGED, &log_id).map_err(logs(ErrorVerb::Write))?;
-        self.db.remove(0, log_id.index.checked_add(1)).map_err(logs(ErrorVerb::Delete))?;
+        self.db
+            .put(PURGED, &log_id)
+            .map_err(logs(ErrorVerb::Write))?;
+        self.db
+            .remove(0, log_id.index.checked_add(1))
+            .map_err(logs(ErrorVerb::Delete))?;
         self.db.flush().await.map_err(logs(ErrorVerb::Delete))
     }
 }

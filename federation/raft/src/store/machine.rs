@@ -54,8 +54,14 @@ impl StateMachine {
             this.restore(&meta, SnapshotBody::decode(&data)?);
         }
         if purged > this.last_applied {
-            let (after, purged) = (revision_of(this.last_applied.as_ref()), revision_of(purged.as_ref()));
-            return Err(StoreError::Gap { after: after.0, purged: purged.0 });
+            let (after, purged) = (
+                revision_of(this.last_applied.as_ref()),
+                revision_of(purged.as_ref()),
+            );
+            return Err(StoreError::Gap {
+                after: after.0,
+                purged: purged.0,
+            });
         }
         Ok(this)
     }
@@ -77,7 +83,9 @@ fn snapshot(verb: ErrorVerb) -> impl FnOnce(StoreError) -> StorageError {
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, Stored<u64, MemberRecord>), StorageError> {
+    async fn applied_state(
+        &mut self,
+    ) -> Result<(Option<LogId>, Stored<u64, MemberRecord>), StorageError> {
         Ok((self.last_applied, self.membership.clone()))
     }
 
@@ -89,7 +97,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let entries: Vec<Entry> = entries.into_iter().collect();
         if let Some(last) = entries.last() {
             let durable = self.durability.wait_for(last.log_id.index).await;
-            durable.map_err(|error| error.into_storage(ErrorSubject::Log(last.log_id), ErrorVerb::Write))?;
+            durable.map_err(|error| {
+                error.into_storage(ErrorSubject::Log(last.log_id), ErrorVerb::Write)
+            })?;
         }
         for entry in &entries {
             self.last_applied = Some(entry.log_id);
@@ -105,14 +115,18 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             (Revision(entry.log_id.index), batch)
         });
         let applied = self.catalog.apply(steps);
-        Ok(applied.into_iter().map(|applied| Outcomes(applied.outcomes)).collect())
+        Ok(applied
+            .into_iter()
+            .map(|applied| Outcomes(applied.outcomes))
+            .collect())
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         let (state, changes, at) = self.catalog.copy();
-        let id = self
-            .last_applied
-            .map_or_else(|| "empty".to_owned(), |id| format!("{}-{}", id.leader_id, id.index));
+        let id = self.last_applied.map_or_else(
+            || "empty".to_owned(),
+            |id| format!("{}-{}", id.leader_id, id.index),
+        );
         SnapshotBuilder {
             snapshots: Arc::clone(&self.snapshots),
             meta: SnapshotMeta {
@@ -137,14 +151,20 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let data = received.into_inner();
         // Decode everything before replacing anything.
         let body = SnapshotBody::decode(&data).map_err(snapshot(ErrorVerb::Read))?;
-        self.snapshots.save(meta, &data).await.map_err(snapshot(ErrorVerb::Write))?;
+        self.snapshots
+            .save(meta, &data)
+            .await
+            .map_err(snapshot(ErrorVerb::Write))?;
         self.restore(meta, body);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
         let found = self.snapshots.load().map_err(snapshot(ErrorVerb::Read))?;
-        Ok(found.map(|(meta, data)| Snapshot { meta, snapshot: Box::new(Cursor::new(data)) }))
+        Ok(found.map(|(meta, data)| Snapshot {
+            meta,
+            snapshot: Box::new(Cursor::new(data)),
+        }))
     }
 }
 
@@ -162,12 +182,23 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let copy = Arc::clone(&self.copy);
         let encode = move || {
             let (state, changes, at) = &*copy;
-            SnapshotBody { state: state.clone(), at: *at, tail: Some(changes.tail(TAIL)) }.encode()
+            SnapshotBody {
+                state: state.clone(),
+                at: *at,
+                tail: Some(changes.tail(TAIL)),
+            }
+            .encode()
         };
         let encoded = self.snapshots.executor().run_blocking(encode).await;
         let data = encoded.map_err(snapshot(ErrorVerb::Write))?;
-        self.snapshots.save(&self.meta, &data).await.map_err(snapshot(ErrorVerb::Write))?;
+        self.snapshots
+            .save(&self.meta, &data)
+            .await
+            .map_err(snapshot(ErrorVerb::Write))?;
         self.metrics.snapshot_of(self.copy.2);
-        Ok(Snapshot { meta: self.meta.clone(), snapshot: Box::new(Cursor::new(data)) })
+        Ok(Snapshot {
+            meta: self.meta.clone(),
+            snapshot: Box::new(Cursor::new(data)),
+        })
     }
 }

@@ -57,7 +57,10 @@ pub(crate) async fn open(
     .await;
     // sled panics on some kinds of damage.
     opened.unwrap_or_else(|_| {
-        Err(StoreError::damaged(&path, "data that the storage engine needs to read its file".to_owned()))
+        Err(StoreError::damaged(
+            &path,
+            "data that the storage engine needs to read its file".to_owned(),
+        ))
     })
 }
 
@@ -87,7 +90,19 @@ fn read(
     let catalog = Arc::new(CatalogStore::new(ring, metrics.clone()).with_hooks(hooks));
     let snapshots = SnapshotStore::new(db.clone());
     let log = log.purge_only_up_to(snapshots.subscribe()?);
-    let machine = StateMachine::load(Arc::clone(&catalog), snapshots, db.durability(), log.purged()?)?;
+    let machine = StateMachine::load(
+        Arc::clone(&catalog),
+        snapshots,
+        db.durability(),
+        log.purged()?,
+    )?;
     let replayed = log.last_at_open();
-    Ok(Store { db, id, log, machine, catalog, replayed })
+    Ok(Store {
+        db,
+        id,
+        log,
+        machine,
+        catalog,
+        replayed,
+    })
 }

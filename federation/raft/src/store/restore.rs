@@ -24,7 +24,10 @@ const DONE: &str = "restored.backup";
 /// Reads the backup in `dir`, if there is one.
 pub(super) fn find(dir: &Path, clusterset: &TrustDomain) -> Result<Option<Backup>, StoreError> {
     let path = dir.join(RESTORE_FILE);
-    let refused = |problem: String| StoreError::Backup { path: path.clone(), problem };
+    let refused = |problem: String| StoreError::Backup {
+        path: path.clone(),
+        problem,
+    };
     let bytes = match read_bounded(&path, MAX_BYTES) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -33,7 +36,10 @@ pub(super) fn find(dir: &Path, clusterset: &TrustDomain) -> Result<Option<Backup
     let backup = Backup::from_bytes(&bytes)
         .map_err(|error| refused(format!("it {}", federation_kit::exit::chain(&error))))?;
     if &backup.header.clusterset != clusterset {
-        return Err(refused(format!("it is a backup of clusterset {}", backup.header.clusterset)));
+        return Err(refused(format!(
+            "it is a backup of clusterset {}",
+            backup.header.clusterset
+        )));
     }
     Ok(Some(backup))
 }
@@ -54,8 +60,12 @@ pub(super) fn restore(
     let untouched = db.get::<Vote>(VOTE)?.is_none() && db.last_entry()?.is_none();
     let no_other_snapshot = snapshots.last_log_id()?.is_none_or(|found| found == last);
     if !(untouched && no_other_snapshot && purged.is_none_or(|purged| purged == last)) {
-        let problem = "the data directory already has a log, and a backup needs an empty one".to_owned();
-        return Err(StoreError::Backup { path: file, problem });
+        let problem =
+            "the data directory already has a log, and a backup needs an empty one".to_owned();
+        return Err(StoreError::Backup {
+            path: file,
+            problem,
+        });
     }
 
     let voters = members.keys().map(|id| node_id(*id)).collect();
@@ -68,7 +78,15 @@ pub(super) fn restore(
         last_membership: StoredMembership::new(Some(last), Membership::new(vec![voters], nodes)),
         snapshot_id: format!("restored-{}", last.index),
     };
-    snapshots.write(&meta, &SnapshotBody { state, at, tail: None }.encode()?)?;
+    snapshots.write(
+        &meta,
+        &SnapshotBody {
+            state,
+            at,
+            tail: None,
+        }
+        .encode()?,
+    )?;
     db.put(PURGED, &last)?;
     db.flush_now("restoring a backup")?;
     std::fs::rename(&file, dir.join(DONE)).map_err(|source| StoreError::File {

@@ -40,11 +40,17 @@ pub(crate) struct SnapshotBody {
 
 impl SnapshotBody {
     pub(crate) fn encode(&self) -> Result<Vec<u8>, StoreError> {
-        encode(self).map_err(|source| StoreError::Encode { what: "snapshot", source })
+        encode(self).map_err(|source| StoreError::Encode {
+            what: "snapshot",
+            source,
+        })
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, StoreError> {
-        decode(bytes).map_err(|source| StoreError::Corrupt { what: "snapshot".to_owned(), source })
+        decode(bytes).map_err(|source| StoreError::Corrupt {
+            what: "snapshot".to_owned(),
+            source,
+        })
     }
 }
 
@@ -60,7 +66,11 @@ pub(crate) struct SnapshotStore {
 
 impl SnapshotStore {
     pub(crate) fn new(db: Db) -> Self {
-        Self { db, saving: Mutex::new(()), saved: watch::Sender::default() }
+        Self {
+            db,
+            saving: Mutex::new(()),
+            saved: watch::Sender::default(),
+        }
     }
 
     /// Follows the end of the last snapshot that is on disk. Call it before the first save.
@@ -76,14 +86,24 @@ impl SnapshotStore {
 
     /// Reads the last snapshot.
     pub(crate) fn load(&self) -> Result<Option<(SnapshotMeta, Vec<u8>)>, StoreError> {
-        let Some(Stored { meta, pieces, checksum }) = self.stored()? else { return Ok(None) };
+        let Some(Stored {
+            meta,
+            pieces,
+            checksum,
+        }) = self.stored()?
+        else {
+            return Ok(None);
+        };
         let mut data = Vec::new();
         for piece in 0..pieces {
             data.extend(self.db.snapshot_value(&key(piece))?.unwrap_or_default());
         }
         if crc32fast::hash(&data) != checksum {
             let what = "snapshot".to_owned();
-            return Err(StoreError::Corrupt { what, source: CodecError::Checksum });
+            return Err(StoreError::Corrupt {
+                what,
+                source: CodecError::Checksum,
+            });
         }
         Ok(Some((meta, data)))
     }
@@ -93,7 +113,8 @@ impl SnapshotStore {
     pub(crate) async fn save(&self, meta: &SnapshotMeta, data: &[u8]) -> Result<(), StoreError> {
         self.write(meta, data)?;
         self.db.flush().await?;
-        self.saved.send_modify(|saved| *saved = meta.last_log_id.max(*saved));
+        self.saved
+            .send_modify(|saved| *saved = meta.last_log_id.max(*saved));
         Ok(())
     }
 
@@ -101,7 +122,10 @@ impl SnapshotStore {
     pub(super) fn write(&self, meta: &SnapshotMeta, data: &[u8]) -> Result<(), StoreError> {
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
         let before = self.stored()?;
-        if before.as_ref().is_some_and(|before| before.meta.last_log_id > meta.last_log_id) {
+        if before
+            .as_ref()
+            .is_some_and(|before| before.meta.last_log_id > meta.last_log_id)
+        {
             return Ok(());
         }
         let mut writes: Vec<Write> = Vec::new();
@@ -113,8 +137,15 @@ impl SnapshotStore {
         for left in pieces..before.map_or(0, |before| before.pieces) {
             writes.push((key(left), None));
         }
-        let stored = Stored { meta: meta.clone(), pieces, checksum: crc32fast::hash(data) };
-        let stored = encode(&stored).map_err(|source| StoreError::Encode { what: "snapshot", source })?;
+        let stored = Stored {
+            meta: meta.clone(),
+            pieces,
+            checksum: crc32fast::hash(data),
+        };
+        let stored = encode(&stored).map_err(|source| StoreError::Encode {
+            what: "snapshot",
+            source,
+        })?;
         writes.push((META.into(), Some(stored)));
         self.db.put_snapshot(writes)
     }
@@ -127,8 +158,10 @@ impl SnapshotStore {
     fn stored(&self) -> Result<Option<Stored>, StoreError> {
         let found = self.db.snapshot_value(META.as_bytes())?;
         let meta = found.map(|bytes| decode(&bytes));
-        meta.transpose()
-            .map_err(|source| StoreError::Corrupt { what: "snapshot description".to_owned(), source })
+        meta.transpose().map_err(|source| StoreError::Corrupt {
+            what: "snapshot description".to_owned(),
+            source,
+        })
     }
 }
 

@@ -27,7 +27,10 @@ use crate::metrics::Metrics;
 use crate::types::{Entry, LogId, MemberRecord, StorageError, TypeConfig, Vote};
 
 fn identity() -> StoreIdentity {
-    StoreIdentity { clusterset: "lab".parse().unwrap(), server: ServerId(1) }
+    StoreIdentity {
+        clusterset: "lab".parse().unwrap(),
+        server: ServerId(1),
+    }
 }
 
 fn open_db(dir: &Path, identity: &StoreIdentity) -> Result<Db, StoreError> {
@@ -40,7 +43,12 @@ fn open(dir: &Path) -> Result<(LogStore, StateMachine, Arc<CatalogStore>), Store
     let log = LogStore::open(db.clone(), ServerId(1))?;
     let catalog = Arc::new(CatalogStore::new(100, Metrics::default()));
     let durable = db.durability();
-    let machine = StateMachine::load(Arc::clone(&catalog), SnapshotStore::new(db), durable, log.purged()?)?;
+    let machine = StateMachine::load(
+        Arc::clone(&catalog),
+        SnapshotStore::new(db),
+        durable,
+        log.purged()?,
+    )?;
     Ok((log, machine, catalog))
 }
 
@@ -56,14 +64,23 @@ fn entry(index: u64) -> Entry {
         expires: UnixMillis(u64::MAX),
         by: None,
     };
-    let batch = Batch { at: UnixMillis(index), commands: vec![command] };
-    Entry { log_id: log_id(index), payload: EntryPayload::Normal(Arc::new(batch)) }
+    let batch = Batch {
+        at: UnixMillis(index),
+        commands: vec![command],
+    };
+    Entry {
+        log_id: log_id(index),
+        payload: EntryPayload::Normal(Arc::new(batch)),
+    }
 }
 
 fn membership() -> Entry {
     let nodes = std::collections::BTreeMap::from([(1, MemberRecord::default())]);
     let membership = Membership::new(vec![[1].into()], nodes);
-    Entry { log_id: log_id(0), payload: EntryPayload::Membership(membership) }
+    Entry {
+        log_id: log_id(0),
+        payload: EntryPayload::Membership(membership),
+    }
 }
 
 struct Builder;
@@ -87,20 +104,45 @@ async fn restart_keeps_vote_log_and_snapshot() {
     {
         let (mut log, mut machine, _) = open(dir.path()).unwrap();
         log.save_vote(&Vote::new_committed(1, 2)).await.unwrap();
-        log.blocking_append([membership(), entry(1), entry(2), entry(3)]).await.unwrap();
-        machine.apply([membership(), entry(1), entry(2)]).await.unwrap();
-        machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
+        log.blocking_append([membership(), entry(1), entry(2), entry(3)])
+            .await
+            .unwrap();
+        machine
+            .apply([membership(), entry(1), entry(2)])
+            .await
+            .unwrap();
+        machine
+            .get_snapshot_builder()
+            .await
+            .build_snapshot()
+            .await
+            .unwrap();
         log.purge(log_id(1)).await.unwrap();
     }
     let (mut log, mut machine, catalog) = open(dir.path()).unwrap();
-    assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(1, 2)));
+    assert_eq!(
+        log.read_vote().await.unwrap(),
+        Some(Vote::new_committed(1, 2))
+    );
     let state = log.get_log_state().await.unwrap();
-    assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(log_id(1)), Some(log_id(3))));
+    assert_eq!(
+        (state.last_purged_log_id, state.last_log_id),
+        (Some(log_id(1)), Some(log_id(3)))
+    );
     let (applied, members) = machine.applied_state().await.unwrap();
-    assert_eq!((applied, *members.log_id()), (Some(log_id(2)), Some(log_id(0))));
-    assert_eq!(catalog.read(|state, _| (state.revision(), state.tokens().count())), (Revision(2), 2));
+    assert_eq!(
+        (applied, *members.log_id()),
+        (Some(log_id(2)), Some(log_id(0)))
+    );
+    assert_eq!(
+        catalog.read(|state, _| (state.revision(), state.tokens().count())),
+        (Revision(2), 2)
+    );
     assert_eq!(*catalog.applied().borrow(), Revision(2));
-    assert_eq!(log.try_get_log_entries(..).await.unwrap(), [entry(2), entry(3)]);
+    assert_eq!(
+        log.try_get_log_entries(..).await.unwrap(),
+        [entry(2), entry(3)]
+    );
 }
 
 #[tokio::test]
@@ -109,7 +151,10 @@ async fn restarted_leader_starts_as_follower() {
     {
         let (mut log, ..) = open(dir.path()).unwrap();
         log.save_vote(&Vote::new_committed(4, 1)).await.unwrap();
-        assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(4, 1)));
+        assert_eq!(
+            log.read_vote().await.unwrap(),
+            Some(Vote::new_committed(4, 1))
+        );
     }
     // The vote on disk stays, however often the store is opened.
     for _ in 0..2 {
@@ -121,7 +166,10 @@ async fn restarted_leader_starts_as_follower() {
 #[tokio::test]
 async fn entry_is_applied_only_after_its_flush() {
     let dir = tempfile::tempdir().unwrap();
-    let (db, tracker) = (open_db(dir.path(), &identity()).unwrap(), DurabilityTracker::new());
+    let (db, tracker) = (
+        open_db(dir.path(), &identity()).unwrap(),
+        DurabilityTracker::new(),
+    );
     let catalog = Arc::new(CatalogStore::new(100, Metrics::default()));
     let snapshots = SnapshotStore::new(db);
     let mut machine =
@@ -139,8 +187,14 @@ async fn entry_is_applied_only_after_its_flush() {
 async fn data_directory_of_another_owner_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()).unwrap());
-    let other_server = StoreIdentity { server: ServerId(2), ..identity() };
-    let other_set = StoreIdentity { clusterset: "prod".parse().unwrap(), ..identity() };
+    let other_server = StoreIdentity {
+        server: ServerId(2),
+        ..identity()
+    };
+    let other_set = StoreIdentity {
+        clusterset: "prod".parse().unwrap(),
+        ..identity()
+    };
     for other in [other_server, other_set] {
         let refused = open_db(dir.path(), &other).unwrap_err();
         assert!(
@@ -149,9 +203,19 @@ async fn data_directory_of_another_owner_is_refused() {
         );
     }
     // The engine stores the owner too, so another marker is not enough.
-    std::fs::write(dir.path().join("isthmus-server"), "format 1\nclusterset lab\nserver 2\n").unwrap();
-    let other = StoreIdentity { server: ServerId(2), ..identity() };
-    assert!(matches!(open_db(dir.path(), &other), Err(StoreError::WrongOwner { .. })));
+    std::fs::write(
+        dir.path().join("isthmus-server"),
+        "format 1\nclusterset lab\nserver 2\n",
+    )
+    .unwrap();
+    let other = StoreIdentity {
+        server: ServerId(2),
+        ..identity()
+    };
+    assert!(matches!(
+        open_db(dir.path(), &other),
+        Err(StoreError::WrongOwner { .. })
+    ));
 }
 
 #[tokio::test]
@@ -164,7 +228,14 @@ async fn newer_format_lost_log_and_locked_directory_are_refused() {
     let marker = dir.path().join("isthmus-server");
     let original = std::fs::read_to_string(&marker).unwrap();
     std::fs::write(&marker, "format 2\nsomething new\n").unwrap();
-    assert!(matches!(open(dir.path()), Err(StoreError::NewerFormat { found: 2, supported: 1, .. })));
+    assert!(matches!(
+        open(dir.path()),
+        Err(StoreError::NewerFormat {
+            found: 2,
+            supported: 1,
+            ..
+        })
+    ));
     std::fs::write(&marker, "garbage").unwrap();
     assert!(matches!(open(dir.path()), Err(StoreError::Corrupt { .. })));
     std::fs::write(&marker, original).unwrap();
@@ -175,15 +246,32 @@ async fn newer_format_lost_log_and_locked_directory_are_refused() {
 #[tokio::test]
 async fn purge_waits_until_its_snapshot_is_saved() {
     let dir = tempfile::tempdir().unwrap();
-    let opened =
-        super::open::open(dir.path().to_owned(), identity(), [].into(), 100, &Metrics::default()).await;
-    let super::open::Store { mut log, mut machine, .. } = opened.unwrap();
-    log.blocking_append([membership(), entry(1), entry(2)]).await.unwrap();
+    let opened = super::open::open(
+        dir.path().to_owned(),
+        identity(),
+        [].into(),
+        100,
+        &Metrics::default(),
+    )
+    .await;
+    let super::open::Store {
+        mut log,
+        mut machine,
+        ..
+    } = opened.unwrap();
+    log.blocking_append([membership(), entry(1), entry(2)])
+        .await
+        .unwrap();
     assert!(log.purge(log_id(1)).now_or_never().is_none());
     assert_eq!(log.purged().unwrap(), None);
 
     machine.apply([membership(), entry(1)]).await.unwrap();
-    machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
+    machine
+        .get_snapshot_builder()
+        .await
+        .build_snapshot()
+        .await
+        .unwrap();
     log.purge(log_id(1)).await.unwrap();
     drop(machine);
     log.purge(log_id(2)).await.unwrap_err();
@@ -195,15 +283,23 @@ async fn corrupt_entry_is_named_in_the_error() {
     let dir = tempfile::tempdir().unwrap();
     let db = open_db(dir.path(), &identity()).unwrap();
     let mut log = LogStore::open(db.clone(), ServerId(1)).unwrap();
-    log.blocking_append([membership(), entry(1), entry(2), entry(3)]).await.unwrap();
+    log.blocking_append([membership(), entry(1), entry(2), entry(3)])
+        .await
+        .unwrap();
     // A new instance has an empty cache and reads from disk.
     let mut log = LogStore::open(db.clone(), ServerId(1)).unwrap();
     db.append([(2, vec![1, 0xc1, 0xff])]).unwrap();
     let error = log.try_get_log_entries(1..4).await.unwrap_err();
-    assert!(error.to_string().contains("log entry 2 is corrupt"), "{error}");
+    assert!(
+        error.to_string().contains("log entry 2 is corrupt"),
+        "{error}"
+    );
     db.append([(2, encode(&entry(3)).unwrap())]).unwrap();
     let error = log.try_get_log_entries(1..4).await.unwrap_err();
-    assert!(error.to_string().contains("log entry 2 contains entry 3"), "{error}");
+    assert!(
+        error.to_string().contains("log entry 2 contains entry 3"),
+        "{error}"
+    );
     db.append([(2, vec![200, 1])]).unwrap();
     assert!(log.try_get_log_entries(1..4).await.is_err());
 }
@@ -213,7 +309,9 @@ async fn entries_missing_from_snapshot_and_log_are_detected() {
     let dir = tempfile::tempdir().unwrap();
     {
         let (mut log, _machine, _) = open(dir.path()).unwrap();
-        log.blocking_append([membership(), entry(1), entry(2)]).await.unwrap();
+        log.blocking_append([membership(), entry(1), entry(2)])
+            .await
+            .unwrap();
         log.purge(log_id(1)).await.unwrap();
     }
     // The storage engine closes its files in the background.
@@ -221,31 +319,57 @@ async fn entries_missing_from_snapshot_and_log_are_detected() {
         Err(StoreError::InUse { .. }) => None,
         opened => Some(opened.map(drop)),
     });
-    assert!(matches!(opened.await.unwrap(), Err(StoreError::Gap { after: 0, purged: 1 })));
+    assert!(matches!(
+        opened.await.unwrap(),
+        Err(StoreError::Gap {
+            after: 0,
+            purged: 1
+        })
+    ));
 }
 
 #[tokio::test]
 async fn slow_snapshot_does_not_replace_a_later_one() {
     let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (_, mut leader, _) = open(from.path()).unwrap();
-    leader.apply([membership(), entry(1), entry(2)]).await.unwrap();
-    let later = leader.get_snapshot_builder().await.build_snapshot().await.unwrap();
+    leader
+        .apply([membership(), entry(1), entry(2)])
+        .await
+        .unwrap();
+    let later = leader
+        .get_snapshot_builder()
+        .await
+        .build_snapshot()
+        .await
+        .unwrap();
 
     let (_, mut follower, catalog) = open(to.path()).unwrap();
     follower.apply([membership(), entry(1)]).await.unwrap();
     let mut slow = follower.get_snapshot_builder().await;
-    follower.install_snapshot(&later.meta, later.snapshot).await.unwrap();
+    follower
+        .install_snapshot(&later.meta, later.snapshot)
+        .await
+        .unwrap();
     slow.build_snapshot().await.unwrap();
 
-    assert_eq!(follower.get_current_snapshot().await.unwrap().unwrap().meta, later.meta);
+    assert_eq!(
+        follower.get_current_snapshot().await.unwrap().unwrap().meta,
+        later.meta
+    );
     assert_eq!(catalog.read(|state, _| state.tokens().count()), 2);
 }
 
 /// An entry that registers a cluster, which changes an item that watchers see.
 fn registration(index: u64) -> Entry {
     let command = Command::RegisterCluster(testing::registration(&format!("c{index}"), 0));
-    let batch = Batch { at: UnixMillis(index), commands: vec![command] };
-    Entry { log_id: log_id(index), payload: EntryPayload::Normal(Arc::new(batch)) }
+    let batch = Batch {
+        at: UnixMillis(index),
+        commands: vec![command],
+    };
+    Entry {
+        log_id: log_id(index),
+        payload: EntryPayload::Normal(Arc::new(batch)),
+    }
 }
 
 #[tokio::test]
@@ -256,14 +380,28 @@ async fn snapshot_keeps_recent_changes_for_watchers() {
     };
     let snapshot = {
         let (_, mut machine, _) = open(from.path()).unwrap();
-        machine.apply([membership(), registration(1), registration(2), entry(3)]).await.unwrap();
-        machine.get_snapshot_builder().await.build_snapshot().await.unwrap()
+        machine
+            .apply([membership(), registration(1), registration(2), entry(3)])
+            .await
+            .unwrap();
+        machine
+            .get_snapshot_builder()
+            .await
+            .build_snapshot()
+            .await
+            .unwrap()
     };
     let (_, _machine, restarted) = open(from.path()).unwrap();
     let (_, mut follower, installed) = open(to.path()).unwrap();
-    follower.install_snapshot(&snapshot.meta, snapshot.snapshot).await.unwrap();
+    follower
+        .install_snapshot(&snapshot.meta, snapshot.snapshot)
+        .await
+        .unwrap();
     for catalog in [restarted, installed] {
-        assert_eq!([0, 1, 2].map(|after| changed(&catalog, after)), [Some(2), Some(1), Some(0)]);
+        assert_eq!(
+            [0, 1, 2].map(|after| changed(&catalog, after)),
+            [Some(2), Some(1), Some(0)]
+        );
     }
 }
 
@@ -274,8 +412,16 @@ fn snapshot_without_changes_is_still_read() {
         state: State,
         at: UnixMillis,
     }
-    let old = encode(&Old { state: State::default(), at: UnixMillis(7) }).unwrap();
-    let body = SnapshotBody { state: State::default(), at: UnixMillis(7), tail: None };
+    let old = encode(&Old {
+        state: State::default(),
+        at: UnixMillis(7),
+    })
+    .unwrap();
+    let body = SnapshotBody {
+        state: State::default(),
+        at: UnixMillis(7),
+        tail: None,
+    };
     assert_eq!(SnapshotBody::decode(&old).unwrap(), body);
 }
 
@@ -287,7 +433,10 @@ async fn only_item_changes_advance_last_change() {
     machine.apply([membership(), entry(1)]).await.unwrap();
     assert!(!last_change.has_changed().unwrap());
     machine.apply([registration(2), entry(3)]).await.unwrap();
-    assert_eq!((*last_change.borrow(), *catalog.applied().borrow()), (Revision(2), Revision(3)));
+    assert_eq!(
+        (*last_change.borrow(), *catalog.applied().borrow()),
+        (Revision(2), Revision(3))
+    );
 }
 
 #[tokio::test]
@@ -295,7 +444,13 @@ async fn unreadable_snapshot_is_not_installed() {
     let dir = tempfile::tempdir().unwrap();
     let (_, mut machine, catalog) = open(dir.path()).unwrap();
     machine.apply([membership(), entry(1)]).await.unwrap();
-    let meta = machine.get_snapshot_builder().await.build_snapshot().await.unwrap().meta;
+    let meta = machine
+        .get_snapshot_builder()
+        .await
+        .build_snapshot()
+        .await
+        .unwrap()
+        .meta;
     let mut received: Box<<TypeConfig as RaftTypeConfig>::SnapshotData> =
         machine.begin_receiving_snapshot().await.unwrap();
     received.get_mut().extend([1, 2, 3]);
@@ -312,7 +467,8 @@ async fn purged_log_does_not_grow_on_disk() {
     let mut largest = 0;
     for round in 0..80_u64 {
         // Appends and purges 2.5 MiB per round, 200 MiB in total. sled frees space later on a busy machine.
-        db.append((0..40).map(|at| (round * 40 + at, value.clone()))).unwrap();
+        db.append((0..40).map(|at| (round * 40 + at, value.clone())))
+            .unwrap();
         db.flush().await.unwrap();
         log.purge(log_id(round * 40 + 39)).await.unwrap();
         largest = largest.max(db.size_on_disk());

@@ -44,9 +44,14 @@ impl WatermarkFile {
         let read = |slot: u64| {
             let mut bytes = [0; LENGTH + 4];
             // A new file has only one slot.
-            file.read_at(&mut bytes, slot * SLOT).ok().and_then(|()| decode(&bytes))
+            file.read_at(&mut bytes, slot * SLOT)
+                .ok()
+                .and_then(|()| decode(&bytes))
         };
-        let found = [read(0), read(1)].into_iter().flatten().max_by_key(|(sequence, _)| *sequence);
+        let found = [read(0), read(1)]
+            .into_iter()
+            .flatten()
+            .max_by_key(|(sequence, _)| *sequence);
         let (sequence, watermark) = match found {
             Some(found) => found,
             None if create => {
@@ -62,7 +67,12 @@ impl WatermarkFile {
                 ));
             }
         };
-        Ok(Self { file, sequence, watermark, synced: None })
+        Ok(Self {
+            file,
+            sequence,
+            watermark,
+            synced: None,
+        })
     }
 
     /// The last watermark written.
@@ -76,9 +86,16 @@ impl WatermarkFile {
         if watermark != self.watermark {
             self.sequence += 1;
             self.watermark = watermark;
-            self.file.write_at(&encode(self.sequence, &watermark), (self.sequence % 2) * SLOT)?;
+            self.file.write_at(
+                &encode(self.sequence, &watermark),
+                (self.sequence % 2) * SLOT,
+            )?;
         }
-        if lowered || self.synced.is_none_or(|synced| synced.elapsed() >= SYNC_EVERY) {
+        if lowered
+            || self
+                .synced
+                .is_none_or(|synced| synced.elapsed() >= SYNC_EVERY)
+        {
             self.sync()?;
         }
         Ok(())
@@ -91,9 +108,15 @@ impl WatermarkFile {
 }
 
 fn encode(sequence: u64, watermark: &Watermark) -> Vec<u8> {
-    let Vote { leader_id, committed } = watermark.vote;
+    let Vote {
+        leader_id,
+        committed,
+    } = watermark.vote;
     let numbers = [sequence, leader_id.term, leader_id.node_id, watermark.last];
-    let mut bytes: Vec<u8> = numbers.iter().flat_map(|number| number.to_be_bytes()).collect();
+    let mut bytes: Vec<u8> = numbers
+        .iter()
+        .flat_map(|number| number.to_be_bytes())
+        .collect();
     bytes.push(committed.into());
     let checksum = crc32fast::hash(&bytes);
     bytes.extend(checksum.to_be_bytes());
@@ -107,11 +130,21 @@ fn decode(bytes: &[u8]) -> Option<(u64, Watermark)> {
         return None;
     }
     let (numbers, committed) = fields.split_at_checked(LENGTH - 1)?;
-    let mut numbers = numbers
-        .chunks_exact(8)
-        .map(|number| number.iter().fold(0, |all, byte| (all << 8) | u64::from(*byte)));
-    let (sequence, term, node, last) = (numbers.next()?, numbers.next()?, numbers.next()?, numbers.next()?);
-    let vote = Vote { committed: committed == [1], ..Vote::new(term, node) };
+    let mut numbers = numbers.chunks_exact(8).map(|number| {
+        number
+            .iter()
+            .fold(0, |all, byte| (all << 8) | u64::from(*byte))
+    });
+    let (sequence, term, node, last) = (
+        numbers.next()?,
+        numbers.next()?,
+        numbers.next()?,
+        numbers.next()?,
+    );
+    let vote = Vote {
+        committed: committed == [1],
+        ..Vote::new(term, node)
+    };
     Some((sequence, Watermark { vote, last }))
 }
 
@@ -121,14 +154,20 @@ mod tests {
     use crate::store::engine::{Directory, Disk};
 
     fn watermark(last: u64) -> Watermark {
-        Watermark { vote: Vote::new_committed(7, 3), last }
+        Watermark {
+            vote: Vote::new_committed(7, 3),
+            last,
+        }
     }
 
     #[test]
     fn watermark_file_survives_a_torn_write() {
         let dir = tempfile::tempdir().unwrap();
         let disk = Directory::open(dir.path().to_owned()).unwrap();
-        let open = |create| disk.watermark_file(create).and_then(|file| WatermarkFile::open(file, create));
+        let open = |create| {
+            disk.watermark_file(create)
+                .and_then(|file| WatermarkFile::open(file, create))
+        };
         assert!(open(false).is_err(), "the file is missing");
         let mut file = open(true).unwrap();
         assert_eq!(file.watermark(), Watermark::default());

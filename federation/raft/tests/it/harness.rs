@@ -13,7 +13,9 @@ use federation_kit::grpc::{HandshakeMetrics, connect_tls};
 use federation_kit::testing::eventually;
 use federation_model::backup::RESTORE_FILE;
 use federation_model::testing;
-use federation_model::{Bundle, ClusterId, Command, ServerId, SpiffeId, TokenHash, TrustDomain, UnixMillis};
+use federation_model::{
+    Bundle, ClusterId, Command, ServerId, SpiffeId, TokenHash, TrustDomain, UnixMillis,
+};
 use federation_raft::{
     Clock, DiskSpace, Member, Metrics, Node, NodeConfig, PeerListener, StartError, Timing,
 };
@@ -96,7 +98,15 @@ impl Group {
     }
 
     pub(crate) async fn with_snapshots_every(servers: u64, snapshot_every: u64) -> Self {
-        Self::create(servers, Timing { snapshot_every, ..Timing::default() }, None).await
+        Self::create(
+            servers,
+            Timing {
+                snapshot_every,
+                ..Timing::default()
+            },
+            None,
+        )
+        .await
     }
 
     /// Starts new servers, each with a backup in its empty data directory.
@@ -120,7 +130,9 @@ impl Group {
             dir: tempfile::tempdir().unwrap(),
             timing,
             clock_error_ms: Arc::default(),
-            free: (1..=9).map(|id| (ServerId(id), Arc::new(AtomicU64::new(MIN_FREE_BYTES * 2)))).collect(),
+            free: (1..=9)
+                .map(|id| (ServerId(id), Arc::new(AtomicU64::new(MIN_FREE_BYTES * 2))))
+                .collect(),
         };
         let mut listeners = Vec::new();
         for id in (1..=servers).map(ServerId) {
@@ -164,7 +176,13 @@ impl Group {
     async fn listen(&mut self, id: ServerId) -> PeerListener {
         let listener = self.bind(id, "127.0.0.1:0".parse().unwrap()).await;
         let raft = listener.local_addr().to_string();
-        self.members.insert(id, Member { api: format!("api-{id}:1"), raft });
+        self.members.insert(
+            id,
+            Member {
+                api: format!("api-{id}:1"),
+                raft,
+            },
+        );
         listener
     }
 
@@ -193,7 +211,10 @@ impl Group {
     /// Waits until all running servers agree on the leader.
     pub(crate) async fn leader(&self) -> Node {
         let agreed = async || {
-            let leader = self.nodes.values().find(|node| node.leadership().borrow().is_leader())?;
+            let leader = self
+                .nodes
+                .values()
+                .find(|node| node.leadership().borrow().is_leader())?;
             let knows = |node: &Node| node.leadership().borrow().leader == Some(leader.id());
             self.nodes.values().all(knows).then(|| leader.clone())
         };
@@ -206,12 +227,18 @@ impl Group {
 
     pub(crate) async fn start_server(&mut self, id: ServerId) {
         // The port and the data directory may stay in use for a moment after the shutdown.
-        let node = eventually(TIMEOUT, async || self.try_start(id, id).await.ok()).await.unwrap();
+        let node = eventually(TIMEOUT, async || self.try_start(id, id).await.ok())
+            .await
+            .unwrap();
         self.nodes.insert(id, node);
     }
 
     /// Starts server `claims` with the data directory and address of `id`.
-    pub(crate) async fn try_start(&self, id: ServerId, claims: ServerId) -> Result<Node, StartError> {
+    pub(crate) async fn try_start(
+        &self,
+        id: ServerId,
+        claims: ServerId,
+    ) -> Result<Node, StartError> {
         let address: SocketAddr = self.members[&id].raft.parse().unwrap();
         let listener = self.bind(claims, address).await;
         self.start_node(id, claims, listener).await
@@ -220,7 +247,15 @@ impl Group {
     async fn bind(&self, id: ServerId, address: SocketAddr) -> PeerListener {
         let identity = identity(&self.ca, &infra::server_id(&self.clusterset, id));
         let metrics = HandshakeMetrics::default();
-        PeerListener::bind(address, &self.clusterset, identity, self.bundles.clone(), metrics).await.unwrap()
+        PeerListener::bind(
+            address,
+            &self.clusterset,
+            identity,
+            self.bundles.clone(),
+            metrics,
+        )
+        .await
+        .unwrap()
     }
 
     async fn start_node(
@@ -234,7 +269,8 @@ impl Group {
         members.retain(|id, _| joins || self.initial_members.contains(id));
         members.entry(claims).or_default();
         let free = Arc::clone(&self.free[&id]);
-        let disk_space = DiskSpace::measured_by(MIN_FREE_BYTES, move || Ok(free.load(Ordering::Relaxed)));
+        let disk_space =
+            DiskSpace::measured_by(MIN_FREE_BYTES, move || Ok(free.load(Ordering::Relaxed)));
         Node::start(NodeConfig {
             id: claims,
             clusterset: self.clusterset.clone(),
@@ -274,11 +310,23 @@ impl Group {
             Caller::Server => Some(identity(&self.ca, &server)),
         };
         let bundles = self.bundles.clone();
-        let server = ServerAuth::Bundles { bundles, authorize: Arc::new(AllowAll) };
-        let tls = client_config(ClientTls { identity, server, alpn: vec![b"h2".to_vec()] }).unwrap();
+        let server = ServerAuth::Bundles {
+            bundles,
+            authorize: Arc::new(AllowAll),
+        };
+        let tls = client_config(ClientTls {
+            identity,
+            server,
+            alpn: vec![b"h2".to_vec()],
+        })
+        .unwrap();
         let name = ServerName::try_from("server").unwrap();
         let address = self.members[&ServerId(1)].raft.clone();
-        RaftClient::new(connect_tls(address, tls, name)).vote(RaftMessage { payload: vec![9, 9] }).await
+        RaftClient::new(connect_tls(address, tls, name))
+            .vote(RaftMessage {
+                payload: vec![9, 9],
+            })
+            .await
     }
 
     pub(crate) async fn stop(self) {

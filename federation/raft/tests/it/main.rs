@@ -1,5 +1,9 @@
 //! Runs groups of servers in one process, over real mTLS on free ports.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed test may panic")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a failed test may panic"
+)]
 
 mod disk_space;
 mod geo_failover;

@@ -43,7 +43,12 @@ impl Load {
             }
             Ok(next)
         });
-        Self { targets, stop, running, done }
+        Self {
+            targets,
+            stop,
+            running,
+            done,
+        }
     }
 
     fn move_to(&self, nodes: Vec<Node>) {
@@ -53,8 +58,11 @@ impl Load {
     /// Waits for twenty more commits, so that every step runs under load.
     async fn wait_for_commits(&mut self) {
         let target = *self.done.borrow() + 20;
-        let reached = tokio::time::timeout(TIMEOUT, self.done.wait_for(|done| *done >= target)).await;
-        reached.expect("proposals are committed").expect("no proposal has failed");
+        let reached =
+            tokio::time::timeout(TIMEOUT, self.done.wait_for(|done| *done >= target)).await;
+        reached
+            .expect("proposals are committed")
+            .expect("no proposal has failed");
     }
 
     async fn end(self) -> u64 {
@@ -67,7 +75,10 @@ impl Load {
 /// lags.
 async fn retry_transient<T>(mut request: impl AsyncFnMut() -> Result<T, MembershipError>) -> T {
     let transient = |error: &MembershipError| {
-        matches!(error, MembershipError::Behind { .. } | MembershipError::TooFew { .. })
+        matches!(
+            error,
+            MembershipError::Behind { .. } | MembershipError::TooFew { .. }
+        )
     };
     let result = eventually(TIMEOUT, async || match request().await {
         Ok(value) => Some(Ok(value)),
@@ -83,13 +94,23 @@ async fn add_voter(group: &mut Group, new: ServerId, at: ServerId) {
     let node = group.node(at).clone();
     let added = node.add_learner(new, member.clone()).await.unwrap();
     assert!(added.changed);
-    assert!(!node.add_learner(new, member).await.unwrap().changed, "already a member");
-    assert!(retry_transient(async || node.promote(new).await).await.changed);
+    assert!(
+        !node.add_learner(new, member).await.unwrap().changed,
+        "already a member"
+    );
+    assert!(
+        retry_transient(async || node.promote(new).await)
+            .await
+            .changed
+    );
 }
 
 fn voters(node: &Node) -> BTreeSet<ServerId> {
     let members = node.status().members.into_iter();
-    members.filter(|member| member.role != MemberRole::Learner).map(|member| member.id).collect()
+    members
+        .filter(|member| member.role != MemberRole::Learner)
+        .map(|member| member.id)
+        .collect()
 }
 
 fn ids(all: &[u64]) -> BTreeSet<ServerId> {
@@ -114,7 +135,11 @@ async fn group_grows_to_five_and_shrinks_to_three_without_failed_proposals() {
     let leader = group.leader().await.id();
     let follower = group.ids().into_iter().find(|id| *id != leader).unwrap();
     for removed in [follower, leader] {
-        let staying: Vec<Node> = group.nodes().into_iter().filter(|node| node.id() != removed).collect();
+        let staying: Vec<Node> = group
+            .nodes()
+            .into_iter()
+            .filter(|node| node.id() != removed)
+            .collect();
         load.move_to(staying.clone());
         load.wait_for_commits().await;
         retry_transient(async || staying[0].remove(removed).await).await;
@@ -125,7 +150,9 @@ async fn group_grows_to_five_and_shrinks_to_three_without_failed_proposals() {
     assert_eq!(voters(&group.leader().await).len(), 3);
     let all: BTreeSet<u64> = (0..committed).collect();
     for node in group.nodes() {
-        eventually(TIMEOUT, async || tokens(&node) == all).await.unwrap();
+        eventually(TIMEOUT, async || tokens(&node) == all)
+            .await
+            .unwrap();
     }
     group.stop().await;
 }
@@ -139,7 +166,11 @@ async fn leadership_transfer_fails_no_proposal() {
         load.wait_for_commits().await;
         let before = group.leader().await;
         let (term, was) = (before.leadership().borrow().term, before.id());
-        let done = group.node(id(2)).transfer_leadership(Some(target)).await.unwrap();
+        let done = group
+            .node(id(2))
+            .transfer_leadership(Some(target))
+            .await
+            .unwrap();
         assert_eq!((done.leader, done.changed), (target, was != target));
         let after = group.leader().await.leadership().borrow().clone();
         assert_eq!(after.leader, Some(target));
@@ -161,19 +192,33 @@ async fn server_with_lost_data_stays_out_until_it_is_added_again() {
     let mut group = Group::start(3).await;
     let leader = group.leader().await;
     leader.propose(vec![token(1)]).await.unwrap();
-    let lost = group.ids().into_iter().find(|id| *id != leader.id()).unwrap();
-    let other = group.ids().into_iter().find(|id| *id != leader.id() && *id != lost).unwrap();
+    let lost = group
+        .ids()
+        .into_iter()
+        .find(|id| *id != leader.id())
+        .unwrap();
+    let other = group
+        .ids()
+        .into_iter()
+        .find(|id| *id != leader.id() && *id != lost)
+        .unwrap();
     group.stop_server(lost).await;
     group.lose_data(lost);
     group.start_server(lost).await;
     let mut join_state = group.node(lost).join_state();
-    join_state.wait_for(|seen| *seen == JoinState::DataLost).await.unwrap();
+    join_state
+        .wait_for(|seen| *seen == JoinState::DataLost)
+        .await
+        .unwrap();
     leader.propose(vec![token(2)]).await.unwrap();
 
     // Without the other server there is no majority, because the empty one neither votes nor acknowledges.
     group.stop_server(other).await;
     let refused = leader.propose(vec![token(3)]).await;
-    assert!(matches!(refused, Err(ProposeError::NoLeader { .. })), "{refused:?}");
+    assert!(
+        matches!(refused, Err(ProposeError::NoLeader { .. })),
+        "{refused:?}"
+    );
     assert_eq!(tokens(group.node(lost)), BTreeSet::new());
     group.start_server(other).await;
     let node = group.node(other).clone();
@@ -181,14 +226,27 @@ async fn server_with_lost_data_stays_out_until_it_is_added_again() {
 
     let member = member_of(&node, lost);
     let refused = node.add_learner(lost, member.clone()).await;
-    assert_eq!(refused, Err(MembershipError::IsMember(lost)), "it must be removed first");
+    assert_eq!(
+        refused,
+        Err(MembershipError::IsMember(lost)),
+        "it must be removed first"
+    );
     retry_transient(async || node.remove(lost).await).await;
     node.add_learner(lost, member).await.unwrap();
-    join_state.wait_for(|seen| *seen == JoinState::Member).await.unwrap();
-    assert!(retry_transient(async || node.promote(lost).await).await.changed);
+    join_state
+        .wait_for(|seen| *seen == JoinState::Member)
+        .await
+        .unwrap();
+    assert!(
+        retry_transient(async || node.promote(lost).await)
+            .await
+            .changed
+    );
     let all = tokens(&node);
     assert!(all.is_superset(&BTreeSet::from([1, 2, 4])));
-    eventually(TIMEOUT, async || tokens(group.node(lost)).is_superset(&all)).await.unwrap();
+    eventually(TIMEOUT, async || tokens(group.node(lost)).is_superset(&all))
+        .await
+        .unwrap();
 
     // Now it votes and acknowledges again.
     group.stop_server(other).await;
@@ -197,14 +255,23 @@ async fn server_with_lost_data_stays_out_until_it_is_added_again() {
 }
 
 fn member_of(node: &Node, id: ServerId) -> federation_raft::Member {
-    node.status().members.into_iter().find(|member| member.id == id).unwrap().member
+    node.status()
+        .members
+        .into_iter()
+        .find(|member| member.id == id)
+        .unwrap()
+        .member
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_server_is_replaced_at_another_address() {
     let mut group = Group::start(3).await;
     let leader = group.leader().await;
-    let failed = group.ids().into_iter().find(|id| *id != leader.id()).unwrap();
+    let failed = group
+        .ids()
+        .into_iter()
+        .find(|id| *id != leader.id())
+        .unwrap();
     group.stop_server(failed).await;
     group.lose_data(failed);
     leader.propose(vec![token(1)]).await.unwrap();
@@ -215,10 +282,19 @@ async fn failed_server_is_replaced_at_another_address() {
     assert_ne!(member_of(&leader, failed).raft, before.raft);
     // The other servers are configured with the old address. Without the new one they would have no majority
     // now.
-    let third = group.ids().into_iter().find(|id| *id != leader.id() && *id != failed).unwrap();
+    let third = group
+        .ids()
+        .into_iter()
+        .find(|id| *id != leader.id() && *id != failed)
+        .unwrap();
     group.stop_server(third).await;
     let committed = group.node(failed).propose(vec![token(2)]).await.unwrap();
-    assert!(group.node(failed).wait_applied(committed.revision, TIMEOUT).await);
+    assert!(
+        group
+            .node(failed)
+            .wait_applied(committed.revision, TIMEOUT)
+            .await
+    );
     assert_eq!(tokens(group.node(failed)), BTreeSet::from([1, 2]));
     group.stop().await;
 }
@@ -227,9 +303,18 @@ async fn failed_server_is_replaced_at_another_address() {
 async fn harmful_membership_changes_are_refused() {
     let mut group = Group::start(1).await;
     let leader = group.leader().await;
-    assert_eq!(leader.remove(id(1)).await, Err(MembershipError::LastVoter(id(1))));
-    assert_eq!(leader.promote(id(2)).await, Err(MembershipError::NotAMember(id(2))));
-    assert_eq!(leader.transfer_leadership(None).await, Err(MembershipError::NoSuccessor));
+    assert_eq!(
+        leader.remove(id(1)).await,
+        Err(MembershipError::LastVoter(id(1)))
+    );
+    assert_eq!(
+        leader.promote(id(2)).await,
+        Err(MembershipError::NotAMember(id(2)))
+    );
+    assert_eq!(
+        leader.transfer_leadership(None).await,
+        Err(MembershipError::NoSuccessor)
+    );
     let member = group.start_joining(id(2)).await;
     let mut join_state = group.node(id(2)).join_state();
     let waiting = JoinState::Waiting(WaitReason::ToBeAdded);
@@ -240,7 +325,11 @@ async fn harmful_membership_changes_are_refused() {
         "the address belongs to another server: {refused:?}"
     );
     leader.add_learner(id(2), member.clone()).await.unwrap();
-    eventually(TIMEOUT, async || leader.check_promotion(id(2)).await.is_ok()).await.unwrap();
+    eventually(TIMEOUT, async || {
+        leader.check_promotion(id(2)).await.is_ok()
+    })
+    .await
+    .unwrap();
     assert_eq!(voters(&leader), ids(&[1]), "the check changes nothing");
     assert_eq!(
         leader.transfer_leadership(Some(id(2))).await,
@@ -250,10 +339,21 @@ async fn harmful_membership_changes_are_refused() {
 
     // A removed member still has data, which must be deleted before it is added again.
     let committed = leader.propose(vec![token(1)]).await.unwrap();
-    assert!(group.node(id(2)).wait_applied(committed.revision, TIMEOUT).await);
+    assert!(
+        group
+            .node(id(2))
+            .wait_applied(committed.revision, TIMEOUT)
+            .await
+    );
     leader.remove(id(2)).await.unwrap();
     let refused = leader.add_learner(id(2), member.clone()).await;
-    assert_eq!(refused, Err(MembershipError::HasData { server: id(2), address: member.raft }));
+    assert_eq!(
+        refused,
+        Err(MembershipError::HasData {
+            server: id(2),
+            address: member.raft
+        })
+    );
     group.stop().await;
 }
 

@@ -15,10 +15,20 @@ async fn write_at_any_server_reaches_all_servers() {
     let group = Group::start(3).await;
     group.leader().await;
     for (number, id) in group.ids().into_iter().enumerate() {
-        let committed = group.node(id).propose(vec![token(number as u64)]).await.unwrap();
+        let committed = group
+            .node(id)
+            .propose(vec![token(number as u64)])
+            .await
+            .unwrap();
         assert_eq!(committed.outcomes, [Ok(())]);
         for other in group.ids() {
-            assert!(group.node(other).wait_applied(committed.revision, TIMEOUT).await, "{other}");
+            assert!(
+                group
+                    .node(other)
+                    .wait_applied(committed.revision, TIMEOUT)
+                    .await,
+                "{other}"
+            );
         }
     }
     for id in group.ids() {
@@ -26,8 +36,18 @@ async fn write_at_any_server_reaches_all_servers() {
     }
     let status = group.leader().await.status();
     assert_eq!(status.members.len(), 3);
-    assert_eq!(status.members.iter().filter(|m| m.role == MemberRole::Leader).count(), 1);
-    assert!(status.disk_bytes > 0 && status.last_log_index >= 3, "{status:?}");
+    assert_eq!(
+        status
+            .members
+            .iter()
+            .filter(|m| m.role == MemberRole::Leader)
+            .count(),
+        1
+    );
+    assert!(
+        status.disk_bytes > 0 && status.last_log_index >= 3,
+        "{status:?}"
+    );
     group.stop().await;
 }
 
@@ -79,26 +99,43 @@ async fn no_acknowledged_write_is_lost_when_leaders_die() {
             }
             (done, next)
         });
-        eventually(TIMEOUT, async || tokens(group.node(writer)).len() > acknowledged.len() + 20)
-            .await
-            .unwrap();
+        eventually(TIMEOUT, async || {
+            tokens(group.node(writer)).len() > acknowledged.len() + 20
+        })
+        .await
+        .unwrap();
         group.stop_server(leader).await;
         let survivor = group.node(writer);
-        eventually(TIMEOUT, async || survivor.leadership().borrow().leader.is_some_and(|l| l != leader))
+        eventually(TIMEOUT, async || {
+            survivor
+                .leadership()
+                .borrow()
+                .leader
+                .is_some_and(|l| l != leader)
+        })
+        .await
+        .unwrap();
+        let seen = tokens(survivor).len();
+        eventually(TIMEOUT, async || tokens(survivor).len() > seen + 20)
             .await
             .unwrap();
-        let seen = tokens(survivor).len();
-        eventually(TIMEOUT, async || tokens(survivor).len() > seen + 20).await.unwrap();
         stop.send(()).unwrap();
         let (done, reached) = writing.await.unwrap();
         acknowledged.extend(done);
         next = reached;
         group.start_server(leader).await;
         let last = *group.node(writer).applied().borrow();
-        assert!(group.node(leader).wait_applied(last, TIMEOUT).await, "the restarted server catches up");
+        assert!(
+            group.node(leader).wait_applied(last, TIMEOUT).await,
+            "the restarted server catches up"
+        );
     }
     for id in group.ids() {
-        eventually(TIMEOUT, async || tokens(group.node(id)).is_superset(&acknowledged)).await.unwrap();
+        eventually(TIMEOUT, async || {
+            tokens(group.node(id)).is_superset(&acknowledged)
+        })
+        .await
+        .unwrap();
     }
     group.stop().await;
 }
@@ -112,7 +149,10 @@ async fn leader_without_quorum_acknowledges_nothing() {
         group.stop_server(*id).await;
     }
     let refused = group.node(leader).propose(vec![token(1)]).await;
-    assert!(matches!(refused, Err(ProposeError::NoLeader { .. })), "{refused:?}");
+    assert!(
+        matches!(refused, Err(ProposeError::NoLeader { .. })),
+        "{refused:?}"
+    );
     for id in &others {
         group.start_server(*id).await;
     }
@@ -127,12 +167,22 @@ async fn restart_of_all_servers_keeps_all_data() {
     let lagging = group.ids().into_iter().find(|id| *id != leader).unwrap();
     group.stop_server(lagging).await;
     for number in 0..200 {
-        group.node(leader).propose(vec![token(number)]).await.unwrap();
+        group
+            .node(leader)
+            .propose(vec![token(number)])
+            .await
+            .unwrap();
     }
-    eventually(TIMEOUT, async || group.node(leader).status().snapshot_index > 100).await.unwrap();
+    eventually(TIMEOUT, async || {
+        group.node(leader).status().snapshot_index > 100
+    })
+    .await
+    .unwrap();
     // The entries that the lagging server needs were purged, so it gets a snapshot.
     group.start_server(lagging).await;
-    eventually(TIMEOUT, async || tokens(group.node(lagging)).len() == 200).await.unwrap();
+    eventually(TIMEOUT, async || tokens(group.node(lagging)).len() == 200)
+        .await
+        .unwrap();
 
     for id in group.ids() {
         group.stop_server(id).await;
@@ -144,7 +194,9 @@ async fn restart_of_all_servers_keeps_all_data() {
     }
     group.leader().await;
     for id in group.ids() {
-        eventually(TIMEOUT, async || tokens(group.node(id)).len() == 200).await.unwrap();
+        eventually(TIMEOUT, async || tokens(group.node(id)).len() == 200)
+            .await
+            .unwrap();
     }
     group.stop().await;
 }
@@ -156,7 +208,10 @@ async fn data_directory_of_another_server_is_refused() {
     let id = group.ids()[0];
     group.stop_server(id).await;
     let refused = group.try_start(id, ServerId(9)).await.unwrap_err();
-    assert!(matches!(refused, StartError::Store(StoreError::WrongOwner { .. })), "{refused}");
+    assert!(
+        matches!(refused, StartError::Store(StoreError::WrongOwner { .. })),
+        "{refused}"
+    );
     group.start_server(id).await;
     group.stop().await;
 }
@@ -171,7 +226,10 @@ async fn wall_clock_jumps_do_not_move_the_clusterset_time() {
     group.clock_error_ms.store(HOUR, Ordering::Relaxed);
     leader.propose(vec![token(2)]).await.unwrap();
     let jumped = leader.last_batch_at();
-    assert!(jumped >= begun && jumped.since(begun) < HOUR, "{begun} {jumped}");
+    assert!(
+        jumped >= begun && jumped.since(begun) < HOUR,
+        "{begun} {jumped}"
+    );
     assert!(leader.now().since(begun) < HOUR);
     // The same holds when the leader changes.
     let id = leader.id();
@@ -183,7 +241,10 @@ async fn wall_clock_jumps_do_not_move_the_clusterset_time() {
     group.stop_server(id).await;
     group.node(other).propose(vec![token(3)]).await.unwrap();
     let later = group.leader().await.last_batch_at();
-    assert!(later >= jumped && later.since(begun) < HOUR, "{begun} {later}");
+    assert!(
+        later >= jumped && later.since(begun) < HOUR,
+        "{begun} {later}"
+    );
     group.stop().await;
 }
 
@@ -192,13 +253,19 @@ async fn leader_expires_leases_only_after_their_end() {
     let group = Group::start(1).await;
     let leader = group.leader().await;
     let cluster: ClusterId = "east".parse().unwrap();
-    leader.propose(vec![harness::registration(&cluster)]).await.unwrap();
+    leader
+        .propose(vec![harness::registration(&cluster)])
+        .await
+        .unwrap();
     let held = leader.read(|state, _| state.cluster(&cluster).unwrap().lease.clone());
-    let Lease::Held { until, .. } = held else { panic!("{held:?}") };
-    let expired = async || match leader.read(|state, _| state.cluster(&cluster).unwrap().lease.clone()) {
-        Lease::Expired { at } => Some(at),
-        Lease::Held { .. } => None,
+    let Lease::Held { until, .. } = held else {
+        panic!("{held:?}")
     };
+    let expired =
+        async || match leader.read(|state, _| state.cluster(&cluster).unwrap().lease.clone()) {
+            Lease::Expired { at } => Some(at),
+            Lease::Held { .. } => None,
+        };
     let at = eventually(TIMEOUT, expired).await.unwrap();
     assert!(at >= until, "{at} {until}");
     group.stop().await;
@@ -211,7 +278,11 @@ async fn only_servers_of_the_clusterset_reach_the_raft_port() {
     for caller in [Caller::Agent, Caller::ForeignServer, Caller::Anonymous] {
         // In TLS 1.3 the client finishes its handshake first, and sees the refusal in its first call.
         let refused = group.call_as(&caller).await.unwrap_err();
-        let broken = [tonic::Code::Unavailable, tonic::Code::Cancelled, tonic::Code::Unknown];
+        let broken = [
+            tonic::Code::Unavailable,
+            tonic::Code::Cancelled,
+            tonic::Code::Unknown,
+        ];
         assert!(broken.contains(&refused.code()), "{caller:?}: {refused}");
     }
     // A server is accepted, but its payload is invalid.
@@ -227,8 +298,15 @@ async fn stopped_server_refuses_proposals() {
     let leader = group.leader().await;
     leader.shutdown().await;
     leader.shutdown().await;
-    assert_eq!(leader.propose(vec![token(1)]).await, Err(ProposeError::Stopped));
-    assert!(!leader.wait_applied(Revision(99), Duration::from_millis(1)).await);
+    assert_eq!(
+        leader.propose(vec![token(1)]).await,
+        Err(ProposeError::Stopped)
+    );
+    assert!(
+        !leader
+            .wait_applied(Revision(99), Duration::from_millis(1))
+            .await
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -238,14 +316,28 @@ async fn new_servers_continue_from_a_backup() {
     let state = old.leader().await.read(|state, _| state.clone());
     let taken_at = state.revision();
     old.stop().await;
-    let backup = Backup::of(state, "lab".parse().unwrap(), UnixMillis(5), "0.1.0".to_owned());
+    let backup = Backup::of(
+        state,
+        "lab".parse().unwrap(),
+        UnixMillis(5),
+        "0.1.0".to_owned(),
+    );
 
     let group = Group::restored_from(3, &backup.to_bytes().unwrap()).await;
     let leader = group.leader().await;
     let committed = leader.propose(vec![token(2)]).await.unwrap();
-    assert!(committed.revision.0 > taken_at.0 + 1_000_000, "{:?}", committed.revision);
+    assert!(
+        committed.revision.0 > taken_at.0 + 1_000_000,
+        "{:?}",
+        committed.revision
+    );
     for id in group.ids() {
-        assert!(group.node(id).wait_applied(committed.revision, TIMEOUT).await);
+        assert!(
+            group
+                .node(id)
+                .wait_applied(committed.revision, TIMEOUT)
+                .await
+        );
         assert_eq!(tokens(group.node(id)), BTreeSet::from([1, 2]), "{id}");
     }
     assert_eq!(leader.status().members.len(), 3);
@@ -256,14 +348,30 @@ async fn new_servers_continue_from_a_backup() {
 async fn all_servers_report_a_follower_that_answers_but_acknowledges_no_entries() {
     let group = Group::start(3).await;
     let leader = group.leader().await;
-    let follower = group.ids().into_iter().find(|id| *id != leader.id()).unwrap();
-    let all_report =
-        |expected| group.nodes().iter().all(|node| node.status().stalled.contains(&follower) == expected);
+    let follower = group
+        .ids()
+        .into_iter()
+        .find(|id| *id != leader.id())
+        .unwrap();
+    let all_report = |expected| {
+        group
+            .nodes()
+            .iter()
+            .all(|node| node.status().stalled.contains(&follower) == expected)
+    };
     group.set_free_bytes(follower, 0);
-    eventually(TIMEOUT, async || group.node(follower).disk_status().borrow().low).await.unwrap();
+    eventually(TIMEOUT, async || {
+        group.node(follower).disk_status().borrow().low
+    })
+    .await
+    .unwrap();
     leader.propose(vec![token(1)]).await.unwrap();
-    eventually(TIMEOUT, async || all_report(true)).await.unwrap();
+    eventually(TIMEOUT, async || all_report(true))
+        .await
+        .unwrap();
     group.set_free_bytes(follower, u64::MAX);
-    eventually(TIMEOUT, async || all_report(false)).await.unwrap();
+    eventually(TIMEOUT, async || all_report(false))
+        .await
+        .unwrap();
     group.stop().await;
 }

@@ -32,7 +32,10 @@ pub(super) fn status(context: &Context) -> Value {
         .collect();
     let clusters: Vec<Value> = context.node.read(|state, _| {
         let summary = |cluster: &federation_model::Cluster| {
-            let exports = state.exports().filter(|export| export.cluster == cluster.id).count();
+            let exports = state
+                .exports()
+                .filter(|export| export.cluster == cluster.id)
+                .count();
             json!({
                 "id": cluster.id,
                 "trust_domain": cluster.trust_domain,

@@ -50,9 +50,10 @@ pub(super) async fn add_security_headers(request: Request, next: Next) -> Respon
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
-    for (name, value) in
-        [("cross-origin-opener-policy", "same-origin"), ("cross-origin-resource-policy", "same-origin")]
-    {
+    for (name, value) in [
+        ("cross-origin-opener-policy", "same-origin"),
+        ("cross-origin-resource-policy", "same-origin"),
+    ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
     response
@@ -60,7 +61,11 @@ pub(super) async fn add_security_headers(request: Request, next: Next) -> Respon
 
 /// On a loopback address, accepts only host names of this machine. Otherwise a website could read the data through a
 /// DNS name that resolves to 127.0.0.1 (DNS rebinding).
-pub(super) async fn check_host(State(access): State<Access>, request: Request, next: Next) -> Response {
+pub(super) async fn check_host(
+    State(access): State<Access>,
+    request: Request,
+    next: Next,
+) -> Response {
     if access == Access::Loopback && !is_this_machine(request.headers()) {
         let message = "use localhost or 127.0.0.1 as the host name\n";
         return (StatusCode::MISDIRECTED_REQUEST, message).into_response();
@@ -69,10 +74,17 @@ pub(super) async fn check_host(State(access): State<Access>, request: Request, n
 }
 
 fn is_this_machine(headers: &HeaderMap) -> bool {
-    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    let host = headers
+        .get(header::HOST)
+        .and_then(|host| host.to_str().ok());
     let uri = host.and_then(|host| Uri::try_from(host).ok());
-    let Some(host) = uri.as_ref().and_then(Uri::host) else { return false };
-    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    let Some(host) = uri.as_ref().and_then(Uri::host) else {
+        return false;
+    };
+    let address = host
+        .trim_start_matches('[')
+        .trim_end_matches(']')
+        .parse::<IpAddr>();
     host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }
 
@@ -83,16 +95,24 @@ pub(super) async fn check_session(
     next: Next,
 ) -> Response {
     if !is_own_page(request.headers()) {
-        return (StatusCode::FORBIDDEN, "requests from other websites are denied\n").into_response();
+        return (
+            StatusCode::FORBIDDEN,
+            "requests from other websites are denied\n",
+        )
+            .into_response();
     }
     let credential = match access {
         Access::Loopback => Credential::Loopback,
-        Access::SignedIn => Credential::Session(session(request.headers()).unwrap_or_default().into()),
+        Access::SignedIn => {
+            Credential::Session(session(request.headers()).unwrap_or_default().into())
+        }
     };
     let operator = match &credential {
         Credential::Loopback => None,
         Credential::Session(session) => {
-            let Some(name) = state.operator(session) else { return unauthorized() };
+            let Some(name) = state.operator(session) else {
+                return unauthorized();
+            };
             if let Some(ConnectInfo(HttpsClient(authentication))) = request.extensions().get() {
                 authentication.confirm(&name);
             }
@@ -121,10 +141,16 @@ pub(super) fn is_own_page(headers: &HeaderMap) -> bool {
 
 /// The session secret in the cookie.
 pub(super) fn session(headers: &HeaderMap) -> Option<&str> {
-    let cookies = headers.get_all(header::COOKIE).into_iter().filter_map(|cookies| cookies.to_str().ok());
-    let mut pairs =
-        cookies.flat_map(|cookies| cookies.split(';')).filter_map(|pair| pair.trim().split_once('='));
-    pairs.find(|(name, _)| *name == SESSION_COOKIE).map(|(_, session)| session)
+    let cookies = headers
+        .get_all(header::COOKIE)
+        .into_iter()
+        .filter_map(|cookies| cookies.to_str().ok());
+    let mut pairs = cookies
+        .flat_map(|cookies| cookies.split(';'))
+        .filter_map(|pair| pair.trim().split_once('='));
+    pairs
+        .find(|(name, _)| *name == SESSION_COOKIE)
+        .map(|(_, session)| session)
 }
 
 #[cfg(test)]
@@ -149,7 +175,11 @@ mod tests {
             ("192.0.2.1", false),
             ("", false),
         ] {
-            assert_eq!(is_this_machine(&headers_with(header::HOST, host)), expected, "{host}");
+            assert_eq!(
+                is_this_machine(&headers_with(header::HOST, host)),
+                expected,
+                "{host}"
+            );
         }
         assert!(!is_this_machine(&HeaderMap::new()));
     }
@@ -162,7 +192,11 @@ mod tests {
             (format!("not{SESSION_COOKIE}=x1"), None),
             (String::new(), None),
         ] {
-            assert_eq!(session(&headers_with(header::COOKIE, &cookies)), expected, "{cookies}");
+            assert_eq!(
+                session(&headers_with(header::COOKIE, &cookies)),
+                expected,
+                "{cookies}"
+            );
         }
     }
 }

@@ -19,7 +19,8 @@ use super::runbooks::runbook;
 use super::sessions::SESSION_LIFETIME;
 use super::state::{Busy, DashboardState};
 use super::views::{
-    AuditQuery, EntryKind, GraphFilter, GraphQuery, MAX_SEARCH_BYTES, ServicesQuery, TimelineQuery, View,
+    AuditQuery, EntryKind, GraphFilter, GraphQuery, MAX_SEARCH_BYTES, ServicesQuery, TimelineQuery,
+    View,
 };
 
 /// The clusterset's time in milliseconds since 1970. Pages show all times relative to it.
@@ -29,37 +30,65 @@ type ApiState = State<Arc<DashboardState>>;
 
 /// Read-only routes.
 pub(super) fn routes() -> Router<Arc<DashboardState>> {
-    let fixed =
-        |view: View| get(async move |State(state): ApiState| respond(&state, Some(view.clone())).await);
+    let fixed = |view: View| {
+        get(async move |State(state): ApiState| respond(&state, Some(view.clone())).await)
+    };
     Router::new()
         .route("/summary", fixed(View::Summary))
         .route("/overview", fixed(View::Overview))
         .route("/trust", fixed(View::Trust))
         .route("/servers", fixed(View::Servers))
         .route("/runbooks/{name}", get(runbook))
-        .route("/search", get(async |State(state): ApiState, query| respond(&state, search(query)).await))
+        .route(
+            "/search",
+            get(async |State(state): ApiState, query| respond(&state, search(query)).await),
+        )
         .route(
             "/clusters/{cluster}",
-            get(async |State(state): ApiState, path, query| respond(&state, cluster(path, query)).await),
+            get(async |State(state): ApiState, path, query| {
+                respond(&state, cluster(path, query)).await
+            }),
         )
-        .route("/latency", get(async |State(state): ApiState, query| respond(&state, latency(query)).await))
-        .route("/graph", get(async |State(state): ApiState, query| respond(&state, graph(query)).await))
-        .route("/map", get(async |State(state): ApiState, query| respond(&state, map(query)).await))
-        .route("/timeline", get(async |State(state): ApiState, query| respond(&state, timeline(query)).await))
-        .route("/services", get(async |State(state): ApiState, query| respond(&state, services(query)).await))
-        .route("/audit", get(async |State(state): ApiState, query| respond(&state, audit(query)).await))
+        .route(
+            "/latency",
+            get(async |State(state): ApiState, query| respond(&state, latency(query)).await),
+        )
+        .route(
+            "/graph",
+            get(async |State(state): ApiState, query| respond(&state, graph(query)).await),
+        )
+        .route(
+            "/map",
+            get(async |State(state): ApiState, query| respond(&state, map(query)).await),
+        )
+        .route(
+            "/timeline",
+            get(async |State(state): ApiState, query| respond(&state, timeline(query)).await),
+        )
+        .route(
+            "/services",
+            get(async |State(state): ApiState, query| respond(&state, services(query)).await),
+        )
+        .route(
+            "/audit",
+            get(async |State(state): ApiState, query| respond(&state, audit(query)).await),
+        )
         .route(
             "/services/{namespace}/{name}",
-            get(async |State(state): ApiState, path, query| respond(&state, service(path, query)).await),
+            get(async |State(state): ApiState, path, query| {
+                respond(&state, service(path, query)).await
+            }),
         )
         .route(
             "/live",
-            get(async |State(state): ApiState, Extension(credential): Extension<Credential>| {
-                match live(&state, credential) {
-                    Ok(events) => events.into_response(),
-                    Err(Busy) => busy(),
-                }
-            }),
+            get(
+                async |State(state): ApiState, Extension(credential): Extension<Credential>| {
+                    match live(&state, credential) {
+                        Ok(events) => events.into_response(),
+                        Err(Busy) => busy(),
+                    }
+                },
+            ),
         )
 }
 
@@ -96,7 +125,11 @@ fn text(text: &str) -> Option<String> {
 
 /// An empty parameter is absent. `None` if it is invalid.
 fn optional<T: std::str::FromStr>(text: &str) -> Option<Option<T>> {
-    if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) }
+    if text.is_empty() {
+        Some(None)
+    } else {
+        text.parse().ok().map(Some)
+    }
 }
 
 fn graph(Query(params): Query<Params>) -> Option<View> {
@@ -139,23 +172,48 @@ fn timeline(Query(params): Query<Params>) -> Option<View> {
     };
     let kind = optional::<EntryKind>(&params.show)?;
     let (window, text) = (params.window.parse().ok()?, text(&params.q)?);
-    Some(View::Timeline(TimelineQuery { window, range, kind, text }))
+    Some(View::Timeline(TimelineQuery {
+        window,
+        range,
+        kind,
+        text,
+    }))
 }
 
 fn services(Query(params): Query<Params>) -> Option<View> {
     let cluster = optional(&params.cluster)?;
-    let (text, show, sort) = (text(&params.q)?, params.show.parse().ok()?, params.sort.parse().ok()?);
-    Some(View::Services(ServicesQuery { text, show, cluster, sort, page: params.page }))
+    let (text, show, sort) = (
+        text(&params.q)?,
+        params.show.parse().ok()?,
+        params.sort.parse().ok()?,
+    );
+    Some(View::Services(ServicesQuery {
+        text,
+        show,
+        cluster,
+        sort,
+        page: params.page,
+    }))
 }
 
-fn service(Path((namespace, name)): Path<(String, String)>, Query(params): Query<Params>) -> Option<View> {
-    let service = ServiceId { namespace: namespace.parse().ok()?, name: name.parse().ok()? };
+fn service(
+    Path((namespace, name)): Path<(String, String)>,
+    Query(params): Query<Params>,
+) -> Option<View> {
+    let service = ServiceId {
+        namespace: namespace.parse().ok()?,
+        name: name.parse().ok()?,
+    };
     Some(View::Service(service, params.port))
 }
 
 fn audit(Query(params): Query<Params>) -> Option<View> {
     let text = text(&params.q)?;
-    Some(View::Audit(AuditQuery { text, before: params.before, endpoints: params.endpoints }))
+    Some(View::Audit(AuditQuery {
+        text,
+        before: params.before,
+        endpoints: params.endpoints,
+    }))
 }
 
 /// Responds with a view. `None`: the query parameters are invalid.
@@ -193,17 +251,30 @@ struct SignIn {
     link: String,
 }
 
-async fn sign_in(State(state): ApiState, headers: HeaderMap, Json(request): Json<SignIn>) -> Response {
+async fn sign_in(
+    State(state): ApiState,
+    headers: HeaderMap,
+    Json(request): Json<SignIn>,
+) -> Response {
     if !access::is_own_page(&headers) {
         return StatusCode::FORBIDDEN.into_response();
     }
-    let Some(session) = state.context().sessions.sign_in(&request.link, Instant::now()) else {
-        return (StatusCode::UNAUTHORIZED, "the sign-in link was used or has expired\n").into_response();
+    let Some(session) = state
+        .context()
+        .sessions
+        .sign_in(&request.link, Instant::now())
+    else {
+        return (
+            StatusCode::UNAUTHORIZED,
+            "the sign-in link was used or has expired\n",
+        )
+            .into_response();
     };
     tracing::info!("an operator signed in to the dashboard");
     let (session, max_age) = (session.text(), SESSION_LIFETIME.as_secs());
-    let cookie =
-        format!("{SESSION_COOKIE}={session}; Path=/; Max-Age={max_age}; Secure; HttpOnly; SameSite=Strict");
+    let cookie = format!(
+        "{SESSION_COOKIE}={session}; Path=/; Max-Age={max_age}; Secure; HttpOnly; SameSite=Strict"
+    );
     (StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response()
 }
 

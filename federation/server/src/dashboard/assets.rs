@@ -96,24 +96,42 @@ static VERSION: LazyLock<String> = LazyLock::new(|| {
         hash.update(name);
         hash.update(text);
     }
-    hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    hash.finalize()
+        .iter()
+        .take(8)
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 });
 
-static INDEX: LazyLock<String> =
-    LazyLock::new(|| file("index.html").unwrap_or_default().replace("{version}", &VERSION));
+static INDEX: LazyLock<String> = LazyLock::new(|| {
+    file("index.html")
+        .unwrap_or_default()
+        .replace("{version}", &VERSION)
+});
 
 pub(super) fn routes() -> Router<Arc<DashboardState>> {
     let index = || get(async || html(&INDEX));
-    let pages = PAGES.into_iter().fold(Router::new(), |router, path| router.route(path, index()));
+    let pages = PAGES
+        .into_iter()
+        .fold(Router::new(), |router, path| router.route(path, index()));
     pages
         // The script shows that the page does not exist.
-        .route("/dashboard/{*unknown}", get(async || (StatusCode::NOT_FOUND, html(&INDEX))))
-        .route("/dashboard", get(async || Redirect::permanent("/dashboard/")))
+        .route(
+            "/dashboard/{*unknown}",
+            get(async || (StatusCode::NOT_FOUND, html(&INDEX))),
+        )
+        .route(
+            "/dashboard",
+            get(async || Redirect::permanent("/dashboard/")),
+        )
         .route("/dashboard/static/{version}/{*file}", get(asset))
 }
 
 fn html(text: &'static str) -> Response {
-    let headers = [(header::CONTENT_TYPE, "text/html; charset=utf-8"), (header::CACHE_CONTROL, "no-cache")];
+    let headers = [
+        (header::CONTENT_TYPE, "text/html; charset=utf-8"),
+        (header::CACHE_CONTROL, "no-cache"),
+    ];
     (headers, text).into_response()
 }
 
@@ -130,11 +148,21 @@ async fn asset(Path((version, name)): Path<(String, String)>) -> Response {
         _ => "text/plain; charset=utf-8",
     };
     let cache_forever = "public, max-age=31536000, immutable";
-    ([(header::CONTENT_TYPE, content_type), (header::CACHE_CONTROL, cache_forever)], text).into_response()
+    (
+        [
+            (header::CONTENT_TYPE, content_type),
+            (header::CACHE_CONTROL, cache_forever),
+        ],
+        text,
+    )
+        .into_response()
 }
 
 fn file(name: &str) -> Option<&'static str> {
-    FILES.iter().find(|(path, _)| *path == name).map(|(_, text)| *text)
+    FILES
+        .iter()
+        .find(|(path, _)| *path == name)
+        .map(|(_, text)| *text)
 }
 
 #[cfg(test)]
@@ -175,13 +203,18 @@ mod tests {
                 };
                 assert!(file(&target).is_some(), "{name} imports {target}");
             }
-            assert!(text.lines().count() <= 400, "{name} has more than 400 lines");
+            assert!(
+                text.lines().count() <= 400,
+                "{name} has more than 400 lines"
+            );
         }
     }
 
     #[test]
     fn index_refers_to_present_version() {
-        let marked = INDEX.matches(&format!("/dashboard/static/{}/", *VERSION)).count();
+        let marked = INDEX
+            .matches(&format!("/dashboard/static/{}/", *VERSION))
+            .count();
         assert!(marked > 3 && !INDEX.contains("{version}"), "{}", *INDEX);
     }
 }

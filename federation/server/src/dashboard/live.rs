@@ -89,11 +89,16 @@ impl Viewer {
             }
             self.applied.mark_unchanged();
             let snapshot = self.state.snapshot().await;
-            if self.announced.is_none_or(|(announced, _)| announced != snapshot.number) {
+            if self
+                .announced
+                .is_none_or(|(announced, _)| announced != snapshot.number)
+            {
                 self.announced = Some((snapshot.number, Instant::now()));
                 return Some(snapshot);
             }
-            let earliest = self.announced.map_or_else(Instant::now, |(_, at)| at + MIN_INTERVAL);
+            let earliest = self
+                .announced
+                .map_or_else(Instant::now, |(_, at)| at + MIN_INTERVAL);
             tokio::select! {
                 changed = self.applied.changed() => changed.ok()?,
                 changed = self.leadership.changed() => changed.ok()?,

@@ -57,7 +57,10 @@ struct StoredSecret<C> {
 impl<C> Default for Sessions<C> {
     fn default() -> Self {
         let none = || Mutex::new(SecretStore(Vec::new()));
-        Self { links: none(), sessions: none() }
+        Self {
+            links: none(),
+            sessions: none(),
+        }
     }
 }
 
@@ -77,7 +80,10 @@ impl<C: Clone> Sessions<C> {
     pub(super) fn owner(&self, session: &str, now: Instant) -> Option<C> {
         let hash = hash(session);
         let sessions = lock(&self.sessions);
-        let found = sessions.0.iter().find(|secret| secret.hash == hash && secret.until > now);
+        let found = sessions
+            .0
+            .iter()
+            .find(|secret| secret.hash == hash && secret.until > now);
         found.map(|secret| secret.owner.clone())
     }
 
@@ -104,14 +110,20 @@ impl<C> SecretStore<C> {
         }
         let (high, low): (u128, u128) = (rand::random(), rand::random());
         let text = format!("{high:032x}{low:032x}");
-        self.0.push(StoredSecret { hash: hash(&text), until: now + lifetime, owner });
+        self.0.push(StoredSecret {
+            hash: hash(&text),
+            until: now + lifetime,
+            owner,
+        });
         Secret(text)
     }
 
     fn take(&mut self, secret: &str, now: Instant) -> Option<C> {
         let hash = hash(secret);
         let position = self.0.iter().position(|secret| secret.hash == hash)?;
-        Some(self.0.remove(position)).filter(|secret| secret.until > now).map(|secret| secret.owner)
+        Some(self.0.remove(position))
+            .filter(|secret| secret.until > now)
+            .map(|secret| secret.owner)
     }
 }
 
@@ -126,7 +138,11 @@ mod tests {
         let session = sessions.sign_in(link.text(), now).unwrap();
         assert_eq!(sessions.sign_in(link.text(), now), None, "used twice");
         assert_eq!(sessions.owner(session.text(), now), Some("ana"));
-        assert_eq!(sessions.owner(link.text(), now), None, "a link is no session");
+        assert_eq!(
+            sessions.owner(link.text(), now),
+            None,
+            "a link is no session"
+        );
         let expired = sessions.create_link("ben", now);
         assert_eq!(sessions.sign_in(expired.text(), now + LINK_LIFETIME), None);
         assert_eq!(sessions.sign_in("", now), None);
@@ -136,13 +152,23 @@ mod tests {
     #[test]
     fn session_ends_by_timeout_sign_out_or_replacement() {
         let (sessions, now) = (Sessions::<usize>::default(), Instant::now());
-        let sign_in = |operator| sessions.sign_in(sessions.create_link(operator, now).text(), now).unwrap();
+        let sign_in = |operator| {
+            sessions
+                .sign_in(sessions.create_link(operator, now).text(), now)
+                .unwrap()
+        };
         let (first, second) = (sign_in(0), sign_in(1));
         assert_eq!(sessions.owner(second.text(), now + SESSION_LIFETIME), None);
         for operator in 2..=MAX_SECRETS {
             sign_in(operator);
         }
-        assert_eq!((sessions.owner(first.text(), now), sessions.owner(second.text(), now)), (None, Some(1)));
+        assert_eq!(
+            (
+                sessions.owner(first.text(), now),
+                sessions.owner(second.text(), now)
+            ),
+            (None, Some(1))
+        );
         sessions.sign_out(second.text(), now);
         assert_eq!(sessions.owner(second.text(), now), None);
     }

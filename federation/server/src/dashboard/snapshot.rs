@@ -67,19 +67,29 @@ struct CachedRouting {
 impl CachedRouting {
     fn new(last_change: Revision, state: &State, at: UnixMillis) -> Self {
         let inputs = state.failover_inputs().clone();
-        Self { last_change, inputs, at, routing: OnceLock::new(), losses: OnceLock::new() }
+        Self {
+            last_change,
+            inputs,
+            at,
+            routing: OnceLock::new(),
+            losses: OnceLock::new(),
+        }
     }
 
     /// Whether the inputs are unchanged, or the result is recent.
     fn is_current(&self, last_change: Revision, state: &State, now: UnixMillis) -> bool {
         let inputs = state.failover_inputs();
-        let unchanged =
-            |(id, failover_inputs)| inputs.get(id).is_some_and(|other| Arc::ptr_eq(failover_inputs, other));
+        let unchanged = |(id, failover_inputs)| {
+            inputs
+                .get(id)
+                .is_some_and(|other| Arc::ptr_eq(failover_inputs, other))
+        };
         let unchanged = self.last_change == last_change
             && self.inputs.len() == inputs.len()
             && self.inputs.iter().all(unchanged);
         // With a capacity, the demand is an input too, and it changes with each report.
-        now.since(self.at) < MAX_ROUTING_AGE_MILLIS || (unchanged && !declares_capacity(state.exports()))
+        now.since(self.at) < MAX_ROUTING_AGE_MILLIS
+            || (unchanged && !declares_capacity(state.exports()))
     }
 }
 
@@ -122,17 +132,32 @@ impl DashboardSnapshot {
         let last_change = *node.last_change().borrow();
         let state = node.read(|state, _| state.clone());
         let number = previous.map_or(1, |previous| previous.number + 1);
-        let clusters = state.clusters().map(|cluster| (cluster.id.clone(), cluster.clone())).collect();
-        let reports = state.clusters().filter_map(|c| Some((c.id.clone(), context.reports.of(&c.id)?)));
+        let clusters = state
+            .clusters()
+            .map(|cluster| (cluster.id.clone(), cluster.clone()))
+            .collect();
+        let reports = state
+            .clusters()
+            .filter_map(|c| Some((c.id.clone(), context.reports.of(&c.id)?)));
         let now = node.now();
         let routing = previous
             .map(|previous| &previous.routing)
             .filter(|routing| routing.is_current(last_change, &state, now));
         let fetch = |domain: &TrustDomain| {
             let status = context.federated.status(domain)?;
-            let ago = |at: tokio::time::Instant| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
-            let at = status.fetched.map(|at| UnixMillis(now.0.saturating_sub(ago(at))));
-            Some((domain.clone(), BundleFetch { at, problem: status.problem }))
+            let ago = |at: tokio::time::Instant| {
+                u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)
+            };
+            let at = status
+                .fetched
+                .map(|at| UnixMillis(now.0.saturating_sub(ago(at))));
+            Some((
+                domain.clone(),
+                BundleFetch {
+                    at,
+                    problem: status.problem,
+                },
+            ))
         };
         Self {
             number,
@@ -140,8 +165,10 @@ impl DashboardSnapshot {
             now,
             clusters,
             health: context.health.report(),
-            routing: routing
-                .map_or_else(|| Arc::new(CachedRouting::new(last_change, &state, now)), Arc::clone),
+            routing: routing.map_or_else(
+                || Arc::new(CachedRouting::new(last_change, &state, now)),
+                Arc::clone,
+            ),
             measured_routing: OnceLock::new(),
             no_inputs: FailoverInputs::default(),
             live: context.health.live.clone(),
@@ -162,7 +189,9 @@ impl DashboardSnapshot {
 
     /// The planned routing. Up to 5 seconds old while its inputs change.
     pub(super) fn routing(&self) -> &PlannedRouting {
-        self.routing.routing.get_or_init(|| PlannedRouting::of(self))
+        self.routing
+            .routing
+            .get_or_init(|| PlannedRouting::of(self))
     }
 
     /// The losses of a cluster that the others could not absorb. Up to 5 seconds old.
@@ -181,14 +210,24 @@ impl DashboardSnapshot {
 
     /// The failover inputs that `cluster` reported.
     pub(super) fn failover_inputs(&self, cluster: &ClusterId) -> &FailoverInputs {
-        self.state.failover_inputs().get(cluster).map_or(&self.no_inputs, |failover_inputs| failover_inputs)
+        self.state
+            .failover_inputs()
+            .get(cluster)
+            .map_or(&self.no_inputs, |failover_inputs| failover_inputs)
     }
 
     /// The version of a cluster's agent, if it is known.
     pub(super) fn agent_version(&self, cluster: &ClusterId) -> Option<String> {
-        let measured = self.live.of(cluster).map(|measurements| measurements.version.clone());
+        let measured = self
+            .live
+            .of(cluster)
+            .map(|measurements| measurements.version.clone());
         // Agents of earlier releases send no measurements.
-        measured.or_else(|| self.reports.get(cluster).map(|reported| reported.version.clone()))
+        measured.or_else(|| {
+            self.reports
+                .get(cluster)
+                .map(|reported| reported.version.clone())
+        })
     }
 
     /// The present links and policies of `cluster`, without the delay of the replication.
@@ -201,8 +240,15 @@ impl DashboardSnapshot {
     pub(super) fn of(state: State) -> Self {
         use federation_model::ServerId;
 
-        let clusters = state.clusters().map(|cluster| (cluster.id.clone(), cluster.clone())).collect();
-        let leadership = federation_raft::Leadership { me: ServerId(1), term: 4, leader: Some(ServerId(1)) };
+        let clusters = state
+            .clusters()
+            .map(|cluster| (cluster.id.clone(), cluster.clone()))
+            .collect();
+        let leadership = federation_raft::Leadership {
+            me: ServerId(1),
+            term: 4,
+            leader: Some(ServerId(1)),
+        };
         let raft = NodeStatus {
             leadership,
             revision: state.revision(),
@@ -214,8 +260,11 @@ impl DashboardSnapshot {
             disk_bytes: 0,
             members: Vec::new(),
         };
-        let server =
-            ThisServer { clusterset: "lab".to_owned(), version: "1".to_owned(), ..ThisServer::default() };
+        let server = ThisServer {
+            clusterset: "lab".to_owned(),
+            version: "1".to_owned(),
+            ..ThisServer::default()
+        };
         Self {
             number: 1,
             last_change: state.revision(),

@@ -85,7 +85,9 @@ impl DashboardState {
 
     /// Admits a viewer to the events until the permit is dropped.
     pub(super) fn viewer(&self) -> Result<OwnedSemaphorePermit, Busy> {
-        Arc::clone(&self.viewer_permits).try_acquire_owned().map_err(|_| Busy)
+        Arc::clone(&self.viewer_permits)
+            .try_acquire_owned()
+            .map_err(|_| Busy)
     }
 
     /// The present snapshot.
@@ -108,13 +110,19 @@ impl DashboardState {
         let input_version = snapshot.number;
         let cache_entry = self.cache_entry(&view);
         // Concurrent requests for the same view wait here, and then find it rendered.
-        let mut cached = timeout(RENDER_TIMEOUT, cache_entry.lock()).await.map_err(|_| Busy)?;
+        let mut cached = timeout(RENDER_TIMEOUT, cache_entry.lock())
+            .await
+            .map_err(|_| Busy)?;
         if let Some((version, bytes)) = &*cached
             && *version == input_version
         {
             return Ok(Some(bytes.clone()));
         }
-        let permit = timeout(RENDER_TIMEOUT, Arc::clone(&self.render_permits).acquire_owned()).await;
+        let permit = timeout(
+            RENDER_TIMEOUT,
+            Arc::clone(&self.render_permits).acquire_owned(),
+        )
+        .await;
         let permit = permit.map_err(|_| Busy)?.map_err(|_| Busy)?;
         let json = tokio::task::spawn_blocking(move || {
             // Held until the rendering ends, even if the viewer disconnects.

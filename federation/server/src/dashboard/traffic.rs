@@ -43,13 +43,29 @@ async fn move_traffic(
     Json(request): Json<TrafficRequest>,
 ) -> Response {
     if !access::is_own_page(&headers) {
-        return (StatusCode::FORBIDDEN, "requests from other websites are denied\n").into_response();
+        return (
+            StatusCode::FORBIDDEN,
+            "requests from other websites are denied\n",
+        )
+            .into_response();
     }
-    let Some(operator) = access::session(&headers).and_then(|session| state.operator(session)) else {
+    let Some(operator) = access::session(&headers).and_then(|session| state.operator(session))
+    else {
         return access::unauthorized();
     };
-    let TrafficRequest { cluster, percent, over_seconds, force } = request;
-    let request = DrainRequest { cluster, percent, over_seconds, force, gateway: String::new() };
+    let TrafficRequest {
+        cluster,
+        percent,
+        over_seconds,
+        force,
+    } = request;
+    let request = DrainRequest {
+        cluster,
+        percent,
+        over_seconds,
+        force,
+        gateway: String::new(),
+    };
     match drain::drain(state.context(), &operator, &request).await {
         Ok(_) => StatusCode::NO_CONTENT.into_response(),
         Err(refusal) => error_response(&refusal),
@@ -63,6 +79,15 @@ fn error_response(refusal: &Status) -> Response {
         Code::FailedPrecondition | Code::AlreadyExists => StatusCode::CONFLICT,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     };
-    let reason = refusal.metadata().get(REASON).and_then(|reason| reason.to_str().ok()).unwrap_or_default();
-    (status, [(REASON, reason.to_owned())], format!("{}\n", refusal.message())).into_response()
+    let reason = refusal
+        .metadata()
+        .get(REASON)
+        .and_then(|reason| reason.to_str().ok())
+        .unwrap_or_default();
+    (
+        status,
+        [(REASON, reason.to_owned())],
+        format!("{}\n", refusal.message()),
+    )
+        .into_response()
 }

@@ -61,7 +61,9 @@ impl View {
         match self {
             Self::Summary => json(&overview::summary(snapshot)),
             Self::Overview => json(&overview::overview(snapshot)),
-            Self::Cluster(id, preview_drain) => json(&cluster::cluster(snapshot, id, *preview_drain)?),
+            Self::Cluster(id, preview_drain) => {
+                json(&cluster::cluster(snapshot, id, *preview_drain)?)
+            }
             Self::Search(text) => json(&search::search(snapshot, text)),
             Self::Map(None) => json(&map::map(snapshot)),
             Self::Map(Some(cluster)) => json(&map::cluster_map(snapshot, cluster)?),

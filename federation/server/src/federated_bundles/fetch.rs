@@ -7,7 +7,9 @@ use std::time::Duration;
 use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::files::read_bounded;
 use federation_model::relationship::InvalidEndpointUrl;
-use federation_model::{Bundle, EndpointProfile, EndpointUrl, Rejection, Relationship, TrustDomain};
+use federation_model::{
+    Bundle, EndpointProfile, EndpointUrl, Rejection, Relationship, TrustDomain,
+};
 use federation_trust::authorize::AllowOnly;
 use federation_trust::jwks::{JwksError, MAX_JWKS, from_jwks};
 use federation_trust::pem::{read_certificates, text_of_file};
@@ -109,7 +111,9 @@ impl Fetcher {
                 roots.add_parsable_certificates(found.certs);
             }
         }
-        Ok(Self { web_roots: Arc::new(roots) })
+        Ok(Self {
+            web_roots: Arc::new(roots),
+        })
     }
 
     /// Fetches the present bundle of `domain`. `endpoint_bundle` is the latest bundle of the trust domain of the
@@ -134,7 +138,11 @@ impl Fetcher {
             true => FetchError::Redirected(error.without_url()),
             false => FetchError::Unreachable(error.without_url()),
         };
-        let mut response = client.get(relationship.endpoint.as_str()).send().await.map_err(failed)?;
+        let mut response = client
+            .get(relationship.endpoint.as_str())
+            .send()
+            .await
+            .map_err(failed)?;
         if response.status() != StatusCode::OK {
             return Err(FetchError::Status(response.status()));
         }
@@ -158,9 +166,13 @@ impl Fetcher {
         match profile {
             EndpointProfile::HttpsWeb => {
                 let builder = ClientConfig::builder_with_provider(provider());
-                let builder = builder.with_safe_default_protocol_versions().map_err(TrustError::Tls);
+                let builder = builder
+                    .with_safe_default_protocol_versions()
+                    .map_err(TrustError::Tls);
                 let builder = builder.map_err(FetchError::Trust)?;
-                Ok(builder.with_root_certificates(Arc::clone(&self.web_roots)).with_no_client_auth())
+                Ok(builder
+                    .with_root_certificates(Arc::clone(&self.web_roots))
+                    .with_no_client_auth())
             }
             EndpointProfile::HttpsSpiffe { endpoint_id } => {
                 let unknown = || FetchError::NoBundle(endpoint_id.trust_domain().clone());
@@ -169,8 +181,11 @@ impl Fetcher {
                     bundles: SharedBundles::new(bundles),
                     authorize: Arc::new(AllowOnly(endpoint_id.clone())),
                 };
-                let tls =
-                    client_config(ClientTls { identity: None, server, alpn: vec![b"http/1.1".to_vec()] });
+                let tls = client_config(ClientTls {
+                    identity: None,
+                    server,
+                    alpn: vec![b"http/1.1".to_vec()],
+                });
                 tls.map(Arc::unwrap_or_clone).map_err(FetchError::Trust)
             }
         }

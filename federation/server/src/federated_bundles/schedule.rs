@@ -36,8 +36,13 @@ pub struct FetchStatus {
 
 impl Schedule {
     /// Replaces the relationships. New ones, and those whose endpoint changed, are due at once.
-    pub fn set_relationships(&mut self, relationships: &BTreeMap<TrustDomain, Relationship>, now: Instant) {
-        self.0.retain(|domain, entry| relationships.get(domain) == Some(&entry.relationship));
+    pub fn set_relationships(
+        &mut self,
+        relationships: &BTreeMap<TrustDomain, Relationship>,
+        now: Instant,
+    ) {
+        self.0
+            .retain(|domain, entry| relationships.get(domain) == Some(&entry.relationship));
         for (domain, relationship) in relationships {
             self.0.entry(domain.clone()).or_insert_with(|| Entry {
                 relationship: relationship.clone(),
@@ -52,7 +57,8 @@ impl Schedule {
     #[must_use]
     pub fn due(&self, now: Instant) -> Vec<(TrustDomain, Relationship)> {
         let due = self.0.iter().filter(|(_, entry)| entry.due <= now);
-        due.map(|(domain, entry)| (domain.clone(), entry.relationship.clone())).collect()
+        due.map(|(domain, entry)| (domain.clone(), entry.relationship.clone()))
+            .collect()
     }
 
     /// When the next bundle is due.
@@ -71,7 +77,11 @@ impl Schedule {
         now: Instant,
     ) -> bool {
         // The relationship changed during the fetch: its result is obsolete.
-        let Some(entry) = self.0.get_mut(domain).filter(|entry| &entry.relationship == fetched_from) else {
+        let Some(entry) = self
+            .0
+            .get_mut(domain)
+            .filter(|entry| &entry.relationship == fetched_from)
+        else {
             return false;
         };
         let previous = entry.status.problem.take();
@@ -79,7 +89,11 @@ impl Schedule {
             Ok(hint) => {
                 let [min, max] = REFRESH_BOUNDS;
                 let hint = Duration::from_secs(u64::from(*hint));
-                entry.refresh = if hint.is_zero() { DEFAULT_REFRESH } else { hint.clamp(min, max) };
+                entry.refresh = if hint.is_zero() {
+                    DEFAULT_REFRESH
+                } else {
+                    hint.clamp(min, max)
+                };
                 entry.due = now + entry.refresh;
                 entry.status.fetched = Some(now);
             }
@@ -106,7 +120,10 @@ mod tests {
 
     fn at(url: &str) -> BTreeMap<TrustDomain, Relationship> {
         let endpoint = url.parse().unwrap();
-        let relationship = Relationship { endpoint, profile: EndpointProfile::HttpsWeb };
+        let relationship = Relationship {
+            endpoint,
+            profile: EndpointProfile::HttpsWeb,
+        };
         BTreeMap::from([("partner.example".parse().unwrap(), relationship)])
     }
 
@@ -116,7 +133,10 @@ mod tests {
         let (domain, relationship) = relationships.first_key_value().unwrap();
         let (mut schedule, start) = (Schedule::default(), Instant::now());
         schedule.set_relationships(&relationships, start);
-        assert_eq!(schedule.due(start), [(domain.clone(), relationship.clone())]);
+        assert_eq!(
+            schedule.due(start),
+            [(domain.clone(), relationship.clone())]
+        );
         // (result, seconds until the next fetch)
         let failed = || Err("gone".to_owned());
         for (result, seconds) in [
@@ -129,25 +149,36 @@ mod tests {
             (Ok(u32::MAX), 3_600),
         ] {
             schedule.record(domain, relationship, &result, start);
-            assert_eq!(schedule.next_due(), Some(start + Duration::from_secs(seconds)), "{result:?}");
+            assert_eq!(
+                schedule.next_due(),
+                Some(start + Duration::from_secs(seconds)),
+                "{result:?}"
+            );
             assert_eq!(schedule.due(start), []);
         }
     }
 
     #[test]
     fn repeated_error_is_reported_once_and_new_endpoint_starts_over() {
-        let (relationships, moved) = (at("https://partner.example/"), at("https://elsewhere.example/"));
+        let (relationships, moved) = (
+            at("https://partner.example/"),
+            at("https://elsewhere.example/"),
+        );
         let (domain, relationship) = relationships.first_key_value().unwrap();
         let (mut schedule, now) = (Schedule::default(), Instant::now());
         schedule.set_relationships(&relationships, now);
         assert!(!schedule.record(domain, relationship, &Ok(60), now));
-        let record_failure =
-            |schedule: &mut Schedule| schedule.record(domain, relationship, &Err("gone".to_owned()), now);
+        let record_failure = |schedule: &mut Schedule| {
+            schedule.record(domain, relationship, &Err("gone".to_owned()), now)
+        };
         assert!(record_failure(&mut schedule) && !record_failure(&mut schedule));
         assert!(schedule.record(domain, relationship, &Ok(60), now));
         schedule.set_relationships(&moved, now);
         assert_eq!(schedule.status(domain), Some(FetchStatus::default()));
-        assert!(!record_failure(&mut schedule), "the old endpoint's result is ignored");
+        assert!(
+            !record_failure(&mut schedule),
+            "the old endpoint's result is ignored"
+        );
         assert_eq!(schedule.due(now).len(), 1);
         schedule.set_relationships(&BTreeMap::new(), now);
         assert_eq!((schedule.next_due(), schedule.status(domain)), (None, None));

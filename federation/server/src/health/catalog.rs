@@ -50,7 +50,10 @@ impl CatalogSummary {
         let exports: Vec<&Export> = state.exports().collect();
         for exports_of_service in exports.chunk_by(|a, b| a.service == b.service) {
             for export in exports_of_service {
-                let tally = catalog.clusters_by_id.entry(export.cluster.clone()).or_default();
+                let tally = catalog
+                    .clusters_by_id
+                    .entry(export.cluster.clone())
+                    .or_default();
                 tally.exports = tally.exports.saturating_add(1);
                 tally.ready = tally.ready.saturating_add(export.ready());
                 tally.total = tally.total.saturating_add(export.total());
@@ -62,15 +65,23 @@ impl CatalogSummary {
 
     /// Number of services with conflicting exports.
     pub(crate) fn conflict_count(&self) -> usize {
-        self.services.iter().filter(|summary| summary.conflicting).count()
+        self.services
+            .iter()
+            .filter(|summary| summary.conflicting)
+            .count()
     }
 }
 
 fn summary(exports: &[&Export]) -> Option<ServiceSummary> {
     let service = exports.first()?.service.clone();
-    let sum = |count: fn(&Export) -> u32| exports.iter().fold(0_u32, |sum, e| sum.saturating_add(count(e)));
+    let sum = |count: fn(&Export) -> u32| {
+        exports
+            .iter()
+            .fold(0_u32, |sum, e| sum.saturating_add(count(e)))
+    };
     let conflicting = exports.len() > 1
-        && Import::merge(exports.iter().copied()).is_some_and(|import| !import.conflicts.is_empty());
+        && Import::merge(exports.iter().copied())
+            .is_some_and(|import| !import.conflicts.is_empty());
     Some(ServiceSummary {
         text: service.to_string(),
         ready: sum(Export::ready),

@@ -20,9 +20,11 @@ pub(super) async fn run(context: &Arc<Context>) {
     loop {
         let start = Instant::now();
         let mut aborts = Vec::new();
-        if node
-            .read(|state, _| state.all_drains().any(|(.., drain)| drain.options.max_error_increase.is_some()))
-        {
+        if node.read(|state, _| {
+            state
+                .all_drains()
+                .any(|(.., drain)| drain.options.max_error_increase.is_some())
+        }) {
             let (state, history) = (node.read(|state, _| state.clone()), history.clone());
             let (now, uptime) = (node.now(), context.uptime());
             let check = tokio::task::spawn_blocking(move || check(&state, &history, now, uptime));
@@ -42,10 +44,22 @@ async fn propose(context: &Context, aborts: Vec<Command>) {
     context.metrics.commands.inc_by(aborts.len() as u64);
     let outcomes = match context.node.propose(aborts.clone()).await {
         Ok(committed) => committed.outcomes,
-        Err(error) => return tracing::warn!(%error, "cannot abort a drain that causes errors; retrying"),
+        Err(error) => {
+            return tracing::warn!(%error, "cannot abort a drain that causes errors; retrying");
+        }
     };
     for abort in aborts.into_iter().zip(outcomes) {
-        if let (Command::AbortDrain { cluster, scope, service, failed_share, .. }, Ok(())) = abort {
+        if let (
+            Command::AbortDrain {
+                cluster,
+                scope,
+                service,
+                failed_share,
+                ..
+            },
+            Ok(()),
+        ) = abort
+        {
             let failed_percent = f64::from(failed_share) / 10.0;
             tracing::warn!(%cluster, %scope, %service, failed_percent, "drain aborted because of errors");
         }
@@ -54,11 +68,16 @@ async fn propose(context: &Context, aborts: Vec<Command>) {
 
 /// Keeps one watch for each drain with a limit. Returns the commands that abort the drains above their limit.
 fn check(state: &State, history: &History, now: UnixMillis, uptime: Duration) -> Vec<Command> {
-    let limited = state.all_drains().filter(|(.., drain)| drain.options.max_error_increase.is_some());
-    let drains: Vec<_> =
-        limited.map(|(cluster, scope, drain)| ((cluster.clone(), scope.clone()), drain)).collect();
+    let limited = state
+        .all_drains()
+        .filter(|(.., drain)| drain.options.max_error_increase.is_some());
+    let drains: Vec<_> = limited
+        .map(|(cluster, scope, drain)| ((cluster.clone(), scope.clone()), drain))
+        .collect();
     history.error_watches().retain(|key, watch| {
-        drains.iter().any(|(drained, drain)| drained == key && drain.at == watch.started_at())
+        drains
+            .iter()
+            .any(|(drained, drain)| drained == key && drain.at == watch.started_at())
     });
     for (key, drain) in drains {
         // The lock is released meanwhile, because each report needs it.
@@ -71,9 +90,18 @@ fn check(state: &State, history: &History, now: UnixMillis, uptime: Duration) ->
         }
     }
     let abort = |((cluster, scope), watch): (&(ClusterId, DrainScope), &ErrorWatch)| {
-        let FailingService { service, failed_share } = watch.failing_service(now)?;
+        let FailingService {
+            service,
+            failed_share,
+        } = watch.failing_service(now)?;
         let (cluster, scope, started_at) = (cluster.clone(), scope.clone(), watch.started_at());
-        Some(Command::AbortDrain { cluster, scope, started_at, service, failed_share })
+        Some(Command::AbortDrain {
+            cluster,
+            scope,
+            started_at,
+            service,
+            failed_share,
+        })
     };
     history.error_watches().iter().filter_map(abort).collect()
 }
@@ -86,11 +114,15 @@ fn start_watch(
     drain: &Drain,
     now: UnixMillis,
 ) -> Option<ErrorWatch> {
-    let affected = state.exports().filter(|export| export.cluster == *cluster && scope.affects(export));
+    let affected = state
+        .exports()
+        .filter(|export| export.cluster == *cluster && scope.affects(export));
     let view = state.view_of(affected.map(|export| &export.service));
     let mut watch = ErrorWatch::new(&view, cluster, scope, drain)?;
     for client in view.clusters.keys() {
-        let calls = history.rates().imports(client, now, |(service, _)| view.exports.contains_key(service));
+        let calls = history.rates().imports(client, now, |(service, _)| {
+            view.exports.contains_key(service)
+        });
         watch.add_baseline(client, &calls.unwrap_or_default());
     }
     Some(watch)

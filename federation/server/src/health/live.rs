@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use federation_api::federation as wire;
 use federation_model::measurements::{ClusterSignals, Measurements};
-use federation_model::{Cluster, ClusterId, FailoverInputs, Rate, ServerId, ServiceId, State, UnixMillis};
+use federation_model::{
+    Cluster, ClusterId, FailoverInputs, Rate, ServerId, ServiceId, State, UnixMillis,
+};
 use federation_raft::Node;
 use prost::Message;
 use tokio::sync::{broadcast, watch};
@@ -72,7 +74,10 @@ impl LiveMeasurements {
             let streams = live.connected.entry(cluster.clone()).or_default();
             *streams = streams.saturating_add(1);
         });
-        ConnectedAgent { live: self.clone(), cluster: cluster.clone() }
+        ConnectedAgent {
+            live: self.clone(),
+            cluster: cluster.clone(),
+        }
     }
 
     /// Records a report that an agent sent to this server.
@@ -81,7 +86,10 @@ impl LiveMeasurements {
         self.history.add(cluster, &measurements, now);
         self.live.send_modify(|live| {
             live.record(cluster, &measurements);
-            live.unshared.entry(cluster.clone()).or_default().push(measurements);
+            live.unshared
+                .entry(cluster.clone())
+                .or_default()
+                .push(measurements);
         });
     }
 
@@ -92,17 +100,30 @@ impl LiveMeasurements {
 
     /// The last measurements of `cluster`, unless they are outdated.
     pub(crate) fn of(&self, cluster: &ClusterId) -> Option<Arc<Measurements>> {
-        Some(Arc::clone(&self.live.borrow().current(cluster)?.measurements))
+        Some(Arc::clone(
+            &self.live.borrow().current(cluster)?.measurements,
+        ))
     }
 
     /// The demand by which the agent of `cluster` spills over, unless it is outdated.
     pub(super) fn reported_demand(&self, cluster: &ClusterId) -> BTreeMap<ServiceId, Rate> {
-        self.live.borrow().clusters.get(cluster).and_then(LiveCluster::demand).cloned().unwrap_or_default()
+        self.live
+            .borrow()
+            .clusters
+            .get(cluster)
+            .and_then(LiveCluster::demand)
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// Whether any cluster has a [`Self::reported_demand`].
     pub(super) fn has_reported_demand(&self) -> bool {
-        self.live.borrow().clusters.values().filter_map(LiveCluster::demand).any(|demand| !demand.is_empty())
+        self.live
+            .borrow()
+            .clusters
+            .values()
+            .filter_map(LiveCluster::demand)
+            .any(|demand| !demand.is_empty())
     }
 
     pub(super) fn history(&self) -> &History {
@@ -111,14 +132,22 @@ impl LiveMeasurements {
 
     /// Links and policies: as measured, or else as replicated.
     pub(crate) fn inputs(&self, state: &State, cluster: &ClusterId) -> Arc<FailoverInputs> {
-        let measured = self.of(cluster).map(|measurements| Arc::clone(&measurements.inputs));
-        measured.or_else(|| state.failover_inputs().get(cluster).cloned()).unwrap_or_default()
+        let measured = self
+            .of(cluster)
+            .map(|measurements| Arc::clone(&measurements.inputs));
+        measured
+            .or_else(|| state.failover_inputs().get(cluster).cloned())
+            .unwrap_or_default()
     }
 
     /// The servers that have sent an update recently.
     pub(super) fn sharing_servers(&self) -> BTreeSet<ServerId> {
         let live = self.live.borrow();
-        live.servers.iter().filter(|(_, (at, _))| at.elapsed() < SERVER_LIFETIME).map(|(id, _)| *id).collect()
+        live.servers
+            .iter()
+            .filter(|(_, (at, _))| at.elapsed() < SERVER_LIFETIME)
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     /// What health is derived from. `connections_known`: all servers that agents may be connected to share their state.
@@ -132,7 +161,10 @@ impl LiveMeasurements {
         self.live.send_if_modified(|live| {
             live.update_connections();
             let of = |cluster: &Cluster| {
-                (cluster.id.clone(), live.signals(state, cluster, now, connections_known))
+                (
+                    cluster.id.clone(),
+                    live.signals(state, cluster, now, connections_known),
+                )
             };
             signals = state.clusters().map(of).collect();
             false
@@ -160,7 +192,10 @@ impl LiveMeasurements {
                 let (update, node) = (self.next_update(node.id()).encode_to_vec(), node.clone());
                 // An update to a distant server continues beside the next ones.
                 updates.spawn(async move { node.share(&update, SHARE_TIMEOUT).await });
-                let _ = timeout(SHARE_TIMEOUT, async { while updates.join_next().await.is_some() {} }).await;
+                let _ = timeout(SHARE_TIMEOUT, async {
+                    while updates.join_next().await.is_some() {}
+                })
+                .await;
                 let changed = async {
                     tokio::select! {
                         () = changes.next() => {}
@@ -176,7 +211,11 @@ impl LiveMeasurements {
 
     fn next_update(&self, me: ServerId) -> wire::LiveUpdate {
         let counts = self.counts.take_unshared();
-        let mut update = wire::LiveUpdate { server: me.0, counts, ..wire::LiveUpdate::default() };
+        let mut update = wire::LiveUpdate {
+            server: me.0,
+            counts,
+            ..wire::LiveUpdate::default()
+        };
         self.live.send_if_modified(|live| {
             update.connected = live.connected.keys().map(ToString::to_string).collect();
             for (cluster, reports) in std::mem::take(&mut live.unshared) {
@@ -199,9 +238,14 @@ impl LiveMeasurements {
         };
         self.counts.learn(update.counts, now);
         self.live.send_if_modified(|live| {
-            let connected: BTreeSet<ClusterId> =
-                update.connected.iter().filter_map(|cluster| cluster.parse().ok()).collect();
-            let before = live.servers.insert(ServerId(update.server), (Instant::now(), connected.clone()));
+            let connected: BTreeSet<ClusterId> = update
+                .connected
+                .iter()
+                .filter_map(|cluster| cluster.parse().ok())
+                .collect();
+            let before = live
+                .servers
+                .insert(ServerId(update.server), (Instant::now(), connected.clone()));
             let mut changed = before.is_none_or(|(_, before)| before != connected);
             for report in update.measurements {
                 let cluster = report.cluster.parse();
@@ -219,7 +263,8 @@ impl LiveMeasurements {
 impl Drop for ConnectedAgent {
     fn drop(&mut self) {
         self.live.live.send_modify(|live| {
-            live.last_connected.insert(self.cluster.clone(), Instant::now());
+            live.last_connected
+                .insert(self.cluster.clone(), Instant::now());
             match live.connected.get_mut(&self.cluster) {
                 Some(streams) if *streams > 1 => *streams -= 1,
                 _ => drop(live.connected.remove(&self.cluster)),

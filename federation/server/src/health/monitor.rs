@@ -39,7 +39,12 @@ impl Default for HealthMonitor {
     fn default() -> Self {
         let history = History::default();
         let live = LiveMeasurements::new(history.clone());
-        Self { live, history, rooms: RoomCache::default(), report: watch::Sender::default() }
+        Self {
+            live,
+            history,
+            rooms: RoomCache::default(),
+            report: watch::Sender::default(),
+        }
     }
 }
 
@@ -70,10 +75,14 @@ impl HealthMonitor {
         let mut catalog: Option<(u64, Arc<CatalogSummary>)> = None;
         loop {
             let revision = exports.borrow_and_update().0;
-            let known = catalog.take().filter(|(of, _)| *of == revision).map(|(_, catalog)| catalog);
+            let known = catalog
+                .take()
+                .filter(|(of, _)| *of == revision)
+                .map(|(_, catalog)| catalog);
             let (monitor, shared, start) = (self.clone(), Arc::clone(context), Instant::now());
             // A large clusterset takes some milliseconds.
-            let evaluated = tokio::task::spawn_blocking(move || monitor.evaluate(&shared, known)).await;
+            let evaluated =
+                tokio::task::spawn_blocking(move || monitor.evaluate(&shared, known)).await;
             catalog = evaluated.ok().map(|catalog| (revision, catalog));
             sleep(MIN_PAUSE.max(start.elapsed() * PAUSE_FACTOR)).await;
             tokio::select! {
@@ -86,18 +95,26 @@ impl HealthMonitor {
         }
     }
 
-    fn evaluate(&self, context: &Context, known: Option<Arc<CatalogSummary>>) -> Arc<CatalogSummary> {
+    fn evaluate(
+        &self,
+        context: &Context,
+        known: Option<Arc<CatalogSummary>>,
+    ) -> Arc<CatalogSummary> {
         let node = &context.node;
         let state = node.read(|state, _| state.clone());
         let (now, members, raft) = (node.now(), node.member_answers(), node.status());
         let catalog = known.unwrap_or_else(|| Arc::new(CatalogSummary::of(&state)));
         let sharing = self.live.sharing_servers();
-        let connections_known =
-            members.iter().all(|(server, answer)| answer.is_err() || sharing.contains(server));
+        let connections_known = members
+            .iter()
+            .all(|(server, answer)| answer.is_err() || sharing.contains(server));
         let inputs = HealthInputs {
             now,
             state: &state,
-            clusters: &state.clusters().map(|cluster| (cluster.id.clone(), cluster.clone())).collect(),
+            clusters: &state
+                .clusters()
+                .map(|cluster| (cluster.id.clone(), cluster.clone()))
+                .collect(),
             catalog: &catalog,
             signals: &self.live.signals(&state, now, connections_known),
             raft: &raft,
@@ -109,9 +126,14 @@ impl HealthMonitor {
         self.history.incidents().update(&report.problems, now);
         self.report.send_if_modified(|last| {
             let codes = |report: &HealthReport| -> Vec<_> {
-                report.problems.iter().map(|problem| (problem.severity(), problem.code())).collect()
+                report
+                    .problems
+                    .iter()
+                    .map(|problem| (problem.severity(), problem.code()))
+                    .collect()
             };
-            let changed = codes(last) != codes(&report) || last.call_problems != report.call_problems;
+            let changed =
+                codes(last) != codes(&report) || last.call_problems != report.call_problems;
             *last = report;
             changed
         });

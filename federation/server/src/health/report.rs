@@ -6,8 +6,8 @@ use std::sync::Arc;
 use federation_model::health::call_problem::CallProblemKey;
 use federation_model::health::paths::unusable_relays;
 use federation_model::health::{
-    CallProblem, ClustersetCalls, ExpiredCluster, FailureKind, FederationHealth, Problem, ProxyProblems,
-    RefusedAgent, ServerAnswer, ServerHealth,
+    CallProblem, ClustersetCalls, ExpiredCluster, FailureKind, FederationHealth, Problem,
+    ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth,
 };
 use federation_model::measurements::ClusterSignals;
 use federation_model::{Cluster, ClusterId, Lease, SharedMap, State, UnixMillis};
@@ -65,11 +65,21 @@ pub(crate) struct ServerFacts {
 
 impl HealthReport {
     pub(crate) fn evaluate(inputs: &HealthInputs<'_>) -> Self {
-        let HealthInputs { now, state, clusters, signals, .. } = *inputs;
+        let HealthInputs {
+            now,
+            state,
+            clusters,
+            signals,
+            ..
+        } = *inputs;
         let calls = ClustersetCalls::evaluate(state.exports(), clusters, signals, now);
         let problems = calls.problems(&inputs.previous.started, now);
-        let started = problems.iter().map(|(key, problem)| (key.clone(), problem.since)).collect();
-        let call_problems: Vec<CallProblem> = problems.into_iter().map(|(_, problem)| problem).collect();
+        let started = problems
+            .iter()
+            .map(|(key, problem)| (key.clone(), problem.since))
+            .collect();
+        let call_problems: Vec<CallProblem> =
+            problems.into_iter().map(|(_, problem)| problem).collect();
         let disconnected = |cluster: &Cluster| {
             let since = signals.get(&cluster.id)?.disconnected_since?;
             cluster.lease.is_held().then(|| (cluster.id.clone(), since))
@@ -79,7 +89,16 @@ impl HealthReport {
         let problems = federation.problems();
         let catalog = Arc::clone(inputs.catalog);
         let (calls, proxies) = (Arc::new(calls), federation.proxies);
-        Self { now, problems, call_problems, started, calls, disconnected_agents, proxies, catalog }
+        Self {
+            now,
+            problems,
+            call_problems,
+            started,
+            calls,
+            disconnected_agents,
+            proxies,
+            catalog,
+        }
     }
 }
 
@@ -91,9 +110,13 @@ impl HealthReport {
         Self::evaluate(&HealthInputs {
             now,
             state,
-            clusters: &state.clusters().map(|cluster| (cluster.id.clone(), cluster.clone())).collect(),
+            clusters: &state
+                .clusters()
+                .map(|cluster| (cluster.id.clone(), cluster.clone()))
+                .collect(),
             catalog: &Arc::new(CatalogSummary::of(state)),
-            signals: &super::live::LiveMeasurements::new(Default::default()).signals(state, now, true),
+            signals: &super::live::LiveMeasurements::new(Default::default())
+                .signals(state, now, true),
             raft,
             members: &MemberAnswers::new(),
             server: &ServerFacts::default(),
@@ -107,7 +130,16 @@ fn federation_health(
     calls: &[CallProblem],
     disconnected_agents: &BTreeMap<ClusterId, UnixMillis>,
 ) -> FederationHealth {
-    let HealthInputs { now, state, catalog, signals, raft, members, server, .. } = *inputs;
+    let HealthInputs {
+        now,
+        state,
+        catalog,
+        signals,
+        raft,
+        members,
+        server,
+        ..
+    } = *inputs;
     let me = raft.leadership.me;
     let server_health = |member: &MemberStatus| ServerHealth {
         id: member.id.0,
@@ -128,11 +160,21 @@ fn federation_health(
         },
     };
     let expired = |cluster: &Cluster| {
-        let Lease::Expired { at } = cluster.lease else { return None };
-        let exports = catalog.clusters_by_id.get(&cluster.id).map_or(0, |summary| summary.exports);
-        Some(ExpiredCluster { cluster: cluster.id.to_string(), millis: now.since(at), exports })
+        let Lease::Expired { at } = cluster.lease else {
+            return None;
+        };
+        let exports = catalog
+            .clusters_by_id
+            .get(&cluster.id)
+            .map_or(0, |summary| summary.exports);
+        Some(ExpiredCluster {
+            cluster: cluster.id.to_string(),
+            millis: now.since(at),
+            exports,
+        })
     };
-    let millis = |(cluster, since): (&ClusterId, &UnixMillis)| (cluster.to_string(), now.since(*since));
+    let millis =
+        |(cluster, since): (&ClusterId, &UnixMillis)| (cluster.to_string(), now.since(*since));
     FederationHealth {
         has_leader: raft.leadership.leader.is_some(),
         quorum_millis: raft.quorum_millis,
@@ -157,9 +199,18 @@ fn proxy_problems(
     signals: &ClusterSignals,
     clusters: &SharedMap<ClusterId, Cluster>,
 ) -> Option<ProxyProblems> {
-    let ClusterSignals { rejecting_proxies, pods_without_sidecar, policy_problems, failures, .. } = signals;
+    let ClusterSignals {
+        rejecting_proxies,
+        pods_without_sidecar,
+        policy_problems,
+        failures,
+        ..
+    } = signals;
     let mut failures = failures.clone();
-    let relays = clusters.get(cluster).map(|cluster| unusable_relays(cluster, clusters)).unwrap_or_default();
+    let relays = clusters
+        .get(cluster)
+        .map(|cluster| unusable_relays(cluster, clusters))
+        .unwrap_or_default();
     if !relays.is_empty() {
         failures.insert(FailureKind::RelayUnusable, relays);
     }
@@ -173,6 +224,10 @@ fn proxy_problems(
         failures,
         pods_without_sidecar: pods_without_sidecar.iter().cloned().collect(),
         rejecting: rejecting_proxies.keys().cloned().collect(),
-        error: rejecting_proxies.values().next().cloned().unwrap_or_default(),
+        error: rejecting_proxies
+            .values()
+            .next()
+            .cloned()
+            .unwrap_or_default(),
     })
 }

@@ -49,7 +49,8 @@ impl RoomCache {
             let computation = tokio::task::spawn_blocking(move || {
                 let start = Instant::now();
                 rooms.send_replace(Arc::new(compute(&state, &live, now)));
-                *paused_until = Some(Instant::now() + MIN_PAUSE.max(start.elapsed() * PAUSE_FACTOR));
+                *paused_until =
+                    Some(Instant::now() + MIN_PAUSE.max(start.elapsed() * PAUSE_FACTOR));
             });
             let _ = timeout(MAX_WAIT, computation).await;
         }
@@ -60,17 +61,29 @@ impl RoomCache {
 
 fn compute(state: &State, live: &LiveMeasurements, now: UnixMillis) -> RoomsByCluster {
     let mut demand = live.spill_over_demand(state);
-    demand.retain(|service, _| state.exports_of(service).any(|export| export.capacity.is_some()));
+    demand.retain(|service, _| {
+        state
+            .exports_of(service)
+            .any(|export| export.capacity.is_some())
+    });
     let services = Vec::from_iter(demand.keys().cloned());
     let routing = live.routing(state, &services, demand, now);
     let mut rooms: BTreeMap<ClusterId, Rooms> = BTreeMap::new();
     for service in &services {
         for (client, mut load) in routing.client_loads(service) {
             load.room.retain(|exporter, _| {
-                state.export(service, exporter).is_some_and(|it| it.visible_to(&client))
+                state
+                    .export(service, exporter)
+                    .is_some_and(|it| it.visible_to(&client))
             });
-            rooms.entry(client).or_default().insert(service.clone(), load.room);
+            rooms
+                .entry(client)
+                .or_default()
+                .insert(service.clone(), load.room);
         }
     }
-    rooms.into_iter().map(|(client, rooms)| (client, rooms_to_wire(&rooms))).collect()
+    rooms
+        .into_iter()
+        .map(|(client, rooms)| (client, rooms_to_wire(&rooms)))
+        .collect()
 }

@@ -10,7 +10,12 @@ use super::LiveMeasurements;
 
 impl LiveMeasurements {
     /// The calls of each cluster to one service, or to all: as its agent uses them for spill-over, or else as its proxies counted them.
-    pub(crate) fn demand(&self, state: &State, service: Option<&ServiceId>, now: UnixMillis) -> Demand {
+    pub(crate) fn demand(
+        &self,
+        state: &State,
+        service: Option<&ServiceId>,
+        now: UnixMillis,
+    ) -> Demand {
         collect_demand(state, |client| {
             let mut rates = self.history().demand().rates(client, service, now);
             let mut reported = self.reported_demand(client);
@@ -33,18 +38,34 @@ impl LiveMeasurements {
         demand: Demand,
         now: UnixMillis,
     ) -> Routing {
-        let inputs = state.clusters().map(|cluster| (cluster.id.clone(), self.inputs(state, &cluster.id)));
-        Routing { view: state.view_of(services), inputs: inputs.collect(), demand, now }
+        let inputs = state
+            .clusters()
+            .map(|cluster| (cluster.id.clone(), self.inputs(state, &cluster.id)));
+        Routing {
+            view: state.view_of(services),
+            inputs: inputs.collect(),
+            demand,
+            now,
+        }
     }
 }
 
 /// Leaves out the services that a cluster may not import, so that its reports cannot take their room.
-fn collect_demand(state: &State, rates_of: impl Fn(&ClusterId) -> BTreeMap<ServiceId, Rate>) -> Demand {
+fn collect_demand(
+    state: &State,
+    rates_of: impl Fn(&ClusterId) -> BTreeMap<ServiceId, Rate>,
+) -> Demand {
     let mut demand = Demand::new();
     for client in state.clusters().map(|cluster| &cluster.id) {
         for (service, rate) in rates_of(client) {
-            if state.exports_of(&service).any(|export| export.visible_to(client)) {
-                demand.entry(service).or_default().insert(client.clone(), rate);
+            if state
+                .exports_of(&service)
+                .any(|export| export.visible_to(client))
+            {
+                demand
+                    .entry(service)
+                    .or_default()
+                    .insert(client.clone(), rate);
             }
         }
     }

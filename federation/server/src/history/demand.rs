@@ -42,11 +42,16 @@ impl DemandWindows {
     pub(super) fn add(&mut self, cluster: &ClusterId, report: &TrafficReport, now: UnixMillis) {
         let window = self.0.entry(cluster.clone()).or_default();
         window.advance(now);
-        let add = |[newest, ..]: &mut [u32; PERIODS], amount: u32| *newest = newest.saturating_add(amount);
+        let add = |[newest, ..]: &mut [u32; PERIODS], amount: u32| {
+            *newest = newest.saturating_add(amount)
+        };
         add(&mut window.interval_ms, report.interval_ms);
         for ((service, _), stats) in report.imports.iter().filter(|(_, stats)| stats.calls() > 0) {
             if window.calls.len() < MAX_IMPORTS || window.calls.contains_key(service) {
-                add(window.calls.entry(service.clone()).or_default(), stats.calls());
+                add(
+                    window.calls.entry(service.clone()).or_default(),
+                    stats.calls(),
+                );
             }
         }
     }
@@ -63,16 +68,31 @@ impl DemandWindows {
         service: Option<&ServiceId>,
         now: UnixMillis,
     ) -> BTreeMap<ServiceId, Rate> {
-        let Some(window) = self.0.get(cluster) else { return BTreeMap::new() };
+        let Some(window) = self.0.get(cluster) else {
+            return BTreeMap::new();
+        };
         let rate = |(service, calls): (&ServiceId, &[u32; PERIODS])| {
-            let periods = window.interval_ms.iter().zip(calls).take(PERIODS - window.age(now));
-            let samples =
-                periods.map(|(ms, calls)| Sample { interval_ms: (*ms).into(), calls: (*calls).into() });
-            let rate = present_rate(&Vec::from_iter(samples.filter(|sample| sample.interval_ms > 0)));
+            let periods = window
+                .interval_ms
+                .iter()
+                .zip(calls)
+                .take(PERIODS - window.age(now));
+            let samples = periods.map(|(ms, calls)| Sample {
+                interval_ms: (*ms).into(),
+                calls: (*calls).into(),
+            });
+            let rate = present_rate(&Vec::from_iter(
+                samples.filter(|sample| sample.interval_ms > 0),
+            ));
             (rate > Rate::ZERO).then(|| (service.clone(), rate))
         };
         match service {
-            Some(service) => window.calls.get_key_value(service).and_then(rate).into_iter().collect(),
+            Some(service) => window
+                .calls
+                .get_key_value(service)
+                .and_then(rate)
+                .into_iter()
+                .collect(),
             None => window.calls.iter().filter_map(rate).collect(),
         }
     }
@@ -136,8 +156,10 @@ fn sum(samples: &[Sample], millis: u64) -> Sample {
     let mut sum = Sample::default();
     for sample in samples {
         if sum.interval_ms < millis {
-            sum =
-                Sample { interval_ms: sum.interval_ms + sample.interval_ms, calls: sum.calls + sample.calls };
+            sum = Sample {
+                interval_ms: sum.interval_ms + sample.interval_ms,
+                calls: sum.calls + sample.calls,
+            };
         }
     }
     sum
@@ -156,20 +178,36 @@ mod tests {
         let mut counted = 0;
         for at in (5_100..=now * 1_000).step_by(5_100) {
             let flushed = at / 5_000 * 5;
-            let stats =
-                TrafficStats { requests: (counted..flushed).map(&load).sum(), ..TrafficStats::default() };
+            let stats = TrafficStats {
+                requests: (counted..flushed).map(&load).sum(),
+                ..TrafficStats::default()
+            };
             let report = measured_imports([((parse("demo/a"), None), stats)]).traffic;
-            windows.add(&east, &TrafficReport { interval_ms: 5_100, ..report }, UnixMillis(at));
+            windows.add(
+                &east,
+                &TrafficReport {
+                    interval_ms: 5_100,
+                    ..report
+                },
+                UnixMillis(at),
+            );
             counted = flushed;
         }
-        windows.rates(&east, None, UnixMillis(now * 1_000)).into_values().sum::<Rate>().as_f64()
+        windows
+            .rates(&east, None, UnixMillis(now * 1_000))
+            .into_values()
+            .sum::<Rate>()
+            .as_f64()
     }
 
     #[test]
     fn load_that_began_20_seconds_ago_is_measured_within_10_percent() {
         for start in 20..200 {
             let rate = measure(|second| if second < start { 0 } else { 100 }, start + 20);
-            assert!((90.0..=110.0).contains(&rate), "{rate} after a start at {start} s");
+            assert!(
+                (90.0..=110.0).contains(&rate),
+                "{rate} after a start at {start} s"
+            );
         }
     }
 
@@ -183,10 +221,16 @@ mod tests {
 
     #[test]
     fn rate_follows_a_large_change_and_averages_rare_calls() {
-        for (before, after, expected) in [(10, 100, 90.0..=110.0), (100, 10, 9.0..=11.0), (100, 0, 0.0..=0.0)]
-        {
+        for (before, after, expected) in [
+            (10, 100, 90.0..=110.0),
+            (100, 10, 9.0..=11.0),
+            (100, 0, 0.0..=0.0),
+        ] {
             let rate = measure(|second| if second < 100 { before } else { after }, 125);
-            assert!(expected.contains(&rate), "{rate} after {before}, then {after}");
+            assert!(
+                expected.contains(&rate),
+                "{rate} after {before}, then {after}"
+            );
         }
         let rate = measure(|second| u32::from(second % 20 == 0), 125);
         assert!((0.03..=0.07).contains(&rate), "{rate}");
@@ -195,12 +239,26 @@ mod tests {
     #[test]
     fn cluster_that_stops_reporting_is_forgotten() {
         let (mut windows, east) = (DemandWindows::default(), parse("east"));
-        let stats = TrafficStats { requests: 50, ..TrafficStats::default() };
-        windows.add(&east, &measured_imports([((parse("demo/a"), None), stats)]).traffic, UnixMillis(0));
-        let rates = |millis| {
-            Vec::from_iter(windows.rates(&east, Some(&parse("demo/a")), UnixMillis(millis)).into_values())
+        let stats = TrafficStats {
+            requests: 50,
+            ..TrafficStats::default()
         };
-        assert_eq!((rates(60_000), rates(64_000)), (vec![Rate::per_second(10)], vec![]));
+        windows.add(
+            &east,
+            &measured_imports([((parse("demo/a"), None), stats)]).traffic,
+            UnixMillis(0),
+        );
+        let rates = |millis| {
+            Vec::from_iter(
+                windows
+                    .rates(&east, Some(&parse("demo/a")), UnixMillis(millis))
+                    .into_values(),
+            )
+        };
+        assert_eq!(
+            (rates(60_000), rates(64_000)),
+            (vec![Rate::per_second(10)], vec![])
+        );
         windows.expire(UnixMillis(64_000));
         assert!(windows.0.is_empty());
     }

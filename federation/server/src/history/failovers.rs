@@ -64,23 +64,42 @@ impl Failovers {
             }
             let targets = self.pairs.entry(pair).or_default();
             if let Some((at, from)) = targets.add(clusters, calls, now) {
-                let (client, service, to) = (client.clone(), service.to_string(), targets.serving.clone());
-                self.all.push_back(Failover { at, client, service, from, to });
+                let (client, service, to) =
+                    (client.clone(), service.to_string(), targets.serving.clone());
+                self.all.push_back(Failover {
+                    at,
+                    client,
+                    service,
+                    from,
+                    to,
+                });
             }
         }
-        self.all.drain(..self.all.len().saturating_sub(MAX_FAILOVERS));
+        self.all
+            .drain(..self.all.len().saturating_sub(MAX_FAILOVERS));
     }
 
     /// Forgets what is older than a day.
     pub(super) fn expire(&mut self, now: UnixMillis) {
-        self.pairs.retain(|_, targets| now.since(targets.last_call) < DAY_MILLIS);
-        self.all.retain(|failover| now.since(failover.at) < DAY_MILLIS);
+        self.pairs
+            .retain(|_, targets| now.since(targets.last_call) < DAY_MILLIS);
+        self.all
+            .retain(|failover| now.since(failover.at) < DAY_MILLIS);
     }
 
     /// Those that moved traffic of `client` to `server` or away from it, the latest first.
-    pub(crate) fn between(&self, client: &ClusterId, server: &ClusterId) -> impl Iterator<Item = &Failover> {
-        let of_client = self.all.iter().rev().filter(move |failover| failover.client == *client);
-        of_client.filter(move |failover| failover.from.contains(server) || failover.to.contains(server))
+    pub(crate) fn between(
+        &self,
+        client: &ClusterId,
+        server: &ClusterId,
+    ) -> impl Iterator<Item = &Failover> {
+        let of_client = self
+            .all
+            .iter()
+            .rev()
+            .filter(move |failover| failover.client == *client);
+        of_client
+            .filter(move |failover| failover.from.contains(server) || failover.to.contains(server))
     }
 }
 
@@ -93,7 +112,11 @@ impl Targets {
         now: UnixMillis,
     ) -> Option<(UnixMillis, BTreeSet<ClusterId>)> {
         self.last_call = now;
-        self.left_at = if self.serving.is_disjoint(&clusters) { self.left_at.or(Some(now)) } else { None };
+        self.left_at = if self.serving.is_disjoint(&clusters) {
+            self.left_at.or(Some(now))
+        } else {
+            None
+        };
         self.sample.0.extend(clusters);
         self.sample.1 = self.sample.1.saturating_add(calls);
         if self.sample.1 < SAMPLE_CALLS {
@@ -102,7 +125,10 @@ impl Targets {
         let (sampled, _) = std::mem::take(&mut self.sample);
         if sampled.is_disjoint(&self.serving) {
             let earlier = std::mem::replace(&mut self.serving, sampled);
-            return self.left_at.take().zip(Some(earlier).filter(|earlier| !earlier.is_empty()));
+            return self
+                .left_at
+                .take()
+                .zip(Some(earlier).filter(|earlier| !earlier.is_empty()));
         }
         if sampled.is_subset(&self.serving) {
             self.serving = sampled;
@@ -122,17 +148,39 @@ mod tests {
     fn failovers(reports: &[[u32; 2]]) -> Vec<String> {
         let (mut failovers, east, west) = (Failovers::default(), parse("east"), parse("west"));
         for (at, requests) in (0..).zip(reports) {
-            let calls = ["west", "south"].into_iter().zip(*requests).map(|(target, requests)| {
-                ((parse("demo/a"), Some(parse(target))), TrafficStats { requests, ..TrafficStats::default() })
-            });
+            let calls = ["west", "south"]
+                .into_iter()
+                .zip(*requests)
+                .map(|(target, requests)| {
+                    (
+                        (parse("demo/a"), Some(parse(target))),
+                        TrafficStats {
+                            requests,
+                            ..TrafficStats::default()
+                        },
+                    )
+                });
             failovers.add(&east, &measured_imports(calls), UnixMillis(at));
         }
-        failovers.between(&east, &west).map(|it| format!("{} {}", it.at.0, it.to.first().unwrap())).collect()
+        failovers
+            .between(&east, &west)
+            .map(|it| format!("{} {}", it.at.0, it.to.first().unwrap()))
+            .collect()
     }
 
     #[test]
     fn failover_and_gradual_return_are_recorded_once() {
-        let reports = [[30, 0], [5, 5], [0, 10], [0, 10], [0, 10], [10, 20], [20, 10], [30, 0], [30, 0]];
+        let reports = [
+            [30, 0],
+            [5, 5],
+            [0, 10],
+            [0, 10],
+            [0, 10],
+            [10, 20],
+            [20, 10],
+            [30, 0],
+            [30, 0],
+        ];
         assert_eq!(failovers(&reports), ["7 west", "2 south"]);
     }
 

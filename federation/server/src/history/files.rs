@@ -48,9 +48,13 @@ impl HistoryFiles {
     }
 
     pub(super) fn load_incidents(&self) -> Incidents {
-        let Ok(bytes) = read_bounded(&self.incidents(), MAX_BYTES) else { return Incidents::default() };
+        let Ok(bytes) = read_bounded(&self.incidents(), MAX_BYTES) else {
+            return Incidents::default();
+        };
         match serde_json::from_slice::<StoredIncidents>(&bytes) {
-            Ok(StoredIncidents { version, incidents }) if version <= VERSION => Incidents::restore(incidents),
+            Ok(StoredIncidents { version, incidents }) if version <= VERSION => {
+                Incidents::restore(incidents)
+            }
             Ok(_) | Err(_) => {
                 tracing::warn!(file = %self.incidents().display(), "ignoring a damaged or newer history of incidents");
                 Incidents::default()
@@ -59,8 +63,12 @@ impl HistoryFiles {
     }
 
     pub(super) fn save_incidents(&self, incidents: &[Incident]) {
-        let stored = StoredIncidents { version: VERSION, incidents: incidents.to_vec() };
-        let written = serde_json::to_vec(&stored).map(|bytes| write_atomic(&self.incidents(), &bytes, 0o600));
+        let stored = StoredIncidents {
+            version: VERSION,
+            incidents: incidents.to_vec(),
+        };
+        let written =
+            serde_json::to_vec(&stored).map(|bytes| write_atomic(&self.incidents(), &bytes, 0o600));
         if let Ok(Err(error)) = written {
             tracing::debug!(error = %chain(&error), "incidents not saved");
         }
@@ -78,7 +86,9 @@ impl HistoryFiles {
         });
         let mut periods = Vec::new();
         for path in files {
-            let Ok(bytes) = read_bounded(&path, MAX_BYTES) else { continue };
+            let Ok(bytes) = read_bounded(&path, MAX_BYTES) else {
+                continue;
+            };
             // A crash may have left an incomplete last line.
             let lines = bytes.split(|byte| *byte == b'\n');
             periods.extend(lines.filter_map(|line| serde_json::from_slice::<Period>(line).ok()));
@@ -90,11 +100,19 @@ impl HistoryFiles {
     pub(super) fn append_traffic(&self, periods: &[Period], now: UnixMillis) {
         let hour = now.0 / HOUR_MILLIS;
         for period in periods {
-            let kind = if period.is_minute() { "minutes" } else { "quarters" };
+            let kind = if period.is_minute() {
+                "minutes"
+            } else {
+                "quarters"
+            };
             let append = || {
                 let mut line = serde_json::to_vec(period)?;
                 line.push(b'\n');
-                OpenOptions::new().create(true).append(true).open(self.traffic(kind, hour))?.write_all(&line)
+                OpenOptions::new()
+                    .create(true)
+                    .append(true)
+                    .open(self.traffic(kind, hour))?
+                    .write_all(&line)
             };
             if let Err(error) = append() {
                 tracing::debug!(%error, "traffic history not saved");
@@ -119,7 +137,10 @@ mod tests {
     #[test]
     fn history_survives_a_restart_and_damaged_files() {
         let root = tempfile::tempdir().unwrap();
-        let (files, now) = (HistoryFiles::new(root.path().join("history")), UnixMillis(100 * HOUR_MILLIS));
+        let (files, now) = (
+            HistoryFiles::new(root.path().join("history")),
+            UnixMillis(100 * HOUR_MILLIS),
+        );
         assert_eq!(files.load_incidents(), Incidents::default());
         let mut incidents = Incidents::default();
         incidents.update(&[Problem::DiskFull { server: 1 }], now);
@@ -129,12 +150,18 @@ mod tests {
         assert_eq!(files.load_incidents(), Incidents::default());
 
         let mut recent = RecentCalls::default();
-        let stats = TrafficStats { connections: 3, ..TrafficStats::default() };
+        let stats = TrafficStats {
+            connections: 3,
+            ..TrafficStats::default()
+        };
         let calls = [((testing::parse("demo/a"), None), stats)];
         recent.add(&testing::parse("east"), &testing::measured_imports(calls));
         let periods = TrafficHistory::default().close_minute(recent, now);
         files.append_traffic(&periods, now);
-        let mut file = OpenOptions::new().append(true).open(files.traffic("minutes", 100)).unwrap();
+        let mut file = OpenOptions::new()
+            .append(true)
+            .open(files.traffic("minutes", 100))
+            .unwrap();
         file.write_all(b"{\"minute\":6").unwrap();
         assert_eq!(files.load_traffic(now), periods);
     }

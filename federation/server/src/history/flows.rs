@@ -17,16 +17,24 @@ pub(crate) fn between(
 ) -> Flows {
     let mut flows = Flows::default();
     for cluster in clusters {
-        for (peer, link) in live.of(cluster).iter().flat_map(|measurements| &measurements.links) {
+        for (peer, link) in live
+            .of(cluster)
+            .iter()
+            .flat_map(|measurements| &measurements.links)
+        {
             flows.add_link(cluster, peer, link.last_minute);
         }
-        let Some(sum) = history.rates().imports(cluster, now, |_| true) else { continue };
+        let Some(sum) = history.rates().imports(cluster, now, |_| true) else {
+            continue;
+        };
         for ((_, target), calls) in &sum.imports {
             if let Some(target) = target {
                 flows.add_calls(cluster, target, calls, sum.interval_ms);
             }
         }
     }
-    flows.0.retain(|(from, to), _| clusters.contains(from) && clusters.contains(to));
+    flows
+        .0
+        .retain(|(from, to), _| clusters.contains(from) && clusters.contains(to));
     flows
 }

@@ -40,7 +40,10 @@ pub(crate) struct Incidents {
 impl Incidents {
     /// Restores incidents. Those that still last are ended by the next update if their problem is over.
     pub(super) fn restore(all: Vec<Incident>) -> Self {
-        Self { all: all.into(), changed: false }
+        Self {
+            all: all.into(),
+            changed: false,
+        }
     }
 
     /// Oldest first.
@@ -50,20 +53,30 @@ impl Incidents {
 
     /// Records the present problems.
     pub(crate) fn update(&mut self, problems: &[Problem], now: UnixMillis) {
-        let keys: Vec<(&str, String)> =
-            problems.iter().map(|problem| (problem.code(), problem.subject())).collect();
+        let keys: Vec<(&str, String)> = problems
+            .iter()
+            .map(|problem| (problem.code(), problem.subject()))
+            .collect();
         for incident in self.all.iter_mut().filter(|incident| incident.to.is_none()) {
-            if !keys.iter().any(|(code, subject)| incident.is(code, subject)) {
+            if !keys
+                .iter()
+                .any(|(code, subject)| incident.is(code, subject))
+            {
                 incident.to = Some(now.0);
                 self.changed = true;
             }
         }
-        self.all
-            .retain(|incident| incident.to.is_none_or(|to| to.saturating_sub(incident.from) >= MIN_MILLIS));
+        self.all.retain(|incident| {
+            incident
+                .to
+                .is_none_or(|to| to.saturating_sub(incident.from) >= MIN_MILLIS)
+        });
         for (problem, (code, subject)) in problems.iter().zip(keys) {
             let is_same = |incident: &&mut Incident| {
                 incident.is(code, &subject)
-                    && incident.to.is_none_or(|to| now.0.saturating_sub(to) < REOPEN_MILLIS)
+                    && incident
+                        .to
+                        .is_none_or(|to| now.0.saturating_sub(to) < REOPEN_MILLIS)
             };
             let critical = problem.severity() == Severity::Critical;
             if let Some(known) = self.all.iter_mut().rev().find(is_same) {
@@ -75,10 +88,22 @@ impl Incidents {
                 }
                 continue;
             }
-            let clusters = problem.clusters().into_iter().filter(|name| !name.is_empty()).collect();
+            let clusters = problem
+                .clusters()
+                .into_iter()
+                .filter(|name| !name.is_empty())
+                .collect();
             let (problem, text) = (code.to_owned(), problem.to_string());
             let from = now.0;
-            self.all.push_back(Incident { problem, subject, critical, clusters, text, from, to: None });
+            self.all.push_back(Incident {
+                problem,
+                subject,
+                critical,
+                clusters,
+                text,
+                from,
+                to: None,
+            });
             self.changed = true;
             if self.all.len() > MAX_INCIDENTS {
                 self.all.pop_front();
@@ -126,7 +151,10 @@ mod tests {
         }
         incidents.update(&[], UnixMillis(20_000));
         assert_eq!(
-            incidents.iter().map(|it| (&*it.problem, it.to)).collect::<Vec<_>>(),
+            incidents
+                .iter()
+                .map(|it| (&*it.problem, it.to))
+                .collect::<Vec<_>>(),
             [("no_gateway", Some(20_000))]
         );
     }
@@ -134,24 +162,42 @@ mod tests {
     #[test]
     fn incident_lasts_as_long_as_its_problem() {
         let mut incidents = Incidents::default();
-        let lag = |server| Problem::ServerLagging { server, entries: 2_000 };
+        let lag = |server| Problem::ServerLagging {
+            server,
+            entries: 2_000,
+        };
         let times = |incidents: &Incidents| -> Vec<(String, u64, Option<u64>)> {
-            incidents.iter().map(|incident| (incident.subject.clone(), incident.from, incident.to)).collect()
+            incidents
+                .iter()
+                .map(|incident| (incident.subject.clone(), incident.from, incident.to))
+                .collect()
         };
         let at = |seconds: u64| UnixMillis(seconds * 1_000);
         incidents.update(&[lag(1)], at(10));
         incidents.update(&[lag(1), lag(2)], at(20));
         incidents.update(&[lag(2)], at(30));
         let [one, two] = ["server 1", "server 2"].map(str::to_owned);
-        assert_eq!(times(&incidents), [(one.clone(), 10_000, Some(30_000)), (two.clone(), 20_000, None)]);
+        assert_eq!(
+            times(&incidents),
+            [
+                (one.clone(), 10_000, Some(30_000)),
+                (two.clone(), 20_000, None)
+            ]
+        );
         assert_eq!(incidents.take_changed().map(|all| all.len()), Some(2));
 
         // A flapping problem is one incident.
         incidents.update(&[lag(1), lag(2)], at(40));
-        assert_eq!(times(&incidents), [(one.clone(), 10_000, None), (two, 20_000, None)]);
+        assert_eq!(
+            times(&incidents),
+            [(one.clone(), 10_000, None), (two, 20_000, None)]
+        );
         incidents.update(&[], at(50));
         incidents.update(&[lag(1)], at(50 + REOPEN_MILLIS));
-        assert_eq!(times(&incidents)[2], (one, (50 + REOPEN_MILLIS) * 1_000, None));
+        assert_eq!(
+            times(&incidents)[2],
+            (one, (50 + REOPEN_MILLIS) * 1_000, None)
+        );
         // A short problem is forgotten.
         incidents.update(&[], at(52 + REOPEN_MILLIS));
         assert_eq!(times(&incidents).len(), 2);

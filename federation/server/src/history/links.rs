@@ -51,8 +51,14 @@ impl StoredSample {
             at: u32::try_from(now.0 / 1_000).unwrap_or(u32::MAX),
             probes,
             lost,
-            round_trip: sample.round_trip_micros.unwrap_or_default().map(Latencies::bucket),
-            calls: calls.percentiles().unwrap_or_default().map(Latencies::bucket),
+            round_trip: sample
+                .round_trip_micros
+                .unwrap_or_default()
+                .map(Latencies::bucket),
+            calls: calls
+                .percentiles()
+                .unwrap_or_default()
+                .map(Latencies::bucket),
             reachable: sample.reachable,
         }
     }
@@ -80,7 +86,10 @@ impl LinkHistory {
     pub(crate) fn add(&mut self, from: &ClusterId, measurements: &Measurements, now: UnixMillis) {
         let interval = self.interval();
         for ((_, to), calls) in &measurements.traffic.imports {
-            if let Some(samples) = to.as_ref().and_then(|to| self.0.get_mut(&(from.clone(), to.clone()))) {
+            if let Some(samples) = to
+                .as_ref()
+                .and_then(|to| self.0.get_mut(&(from.clone(), to.clone())))
+            {
                 samples.latencies.add(&calls.latencies);
             }
         }
@@ -89,15 +98,23 @@ impl LinkHistory {
             return;
         }
         for (to, sample) in &measurements.links {
-            let Samples { stored: samples, latencies } =
-                self.0.entry((from.clone(), to.clone())).or_default();
-            let is_due = samples
-                .back()
-                .is_none_or(|last| last.reachable != sample.reachable || now.since(last.at()) >= interval);
+            let Samples {
+                stored: samples,
+                latencies,
+            } = self.0.entry((from.clone(), to.clone())).or_default();
+            let is_due = samples.back().is_none_or(|last| {
+                last.reachable != sample.reachable || now.since(last.at()) >= interval
+            });
             if is_due {
-                push_exact(samples, StoredSample::new(sample, &std::mem::take(latencies), now));
+                push_exact(
+                    samples,
+                    StoredSample::new(sample, &std::mem::take(latencies), now),
+                );
             }
-            while samples.front().is_some_and(|oldest| now.since(oldest.at()) > DAY_MILLIS) {
+            while samples
+                .front()
+                .is_some_and(|oldest| now.since(oldest.at()) > DAY_MILLIS)
+            {
                 samples.pop_front();
             }
         }
@@ -111,7 +128,12 @@ impl LinkHistory {
 
     /// The samples of one link.
     pub(crate) fn of(&self, pair: &ClusterPair) -> Vec<HistorySample> {
-        self.0.get(pair).into_iter().flat_map(|samples| &samples.stored).map(StoredSample::sample).collect()
+        self.0
+            .get(pair)
+            .into_iter()
+            .flat_map(|samples| &samples.stored)
+            .map(StoredSample::sample)
+            .collect()
     }
 }
 
@@ -126,11 +148,21 @@ mod tests {
         let (mut history, east) = (LinkHistory::default(), testing::parse("east"));
         let pair = (testing::parse("east"), testing::parse("west"));
         let mut add = |seconds: u64, reachable| {
-            let sample = LinkSample { reachable, ..LinkSample::default() };
+            let sample = LinkSample {
+                reachable,
+                ..LinkSample::default()
+            };
             let links = [(testing::parse("west"), sample)].into();
-            let measurements = Measurements { links, ..Measurements::default() };
+            let measurements = Measurements {
+                links,
+                ..Measurements::default()
+            };
             history.add(&east, &measurements, UnixMillis(seconds * 1_000));
-            history.of(&pair).iter().map(|(at, ..)| at.0 / 1_000).collect::<Vec<_>>()
+            history
+                .of(&pair)
+                .iter()
+                .map(|(at, ..)| at.0 / 1_000)
+                .collect::<Vec<_>>()
         };
         assert_eq!(add(0, true), [0]);
         assert_eq!(add(5, true), [0]);

@@ -23,7 +23,10 @@ impl RateWindows {
         let max_edges = MAX_EDGES.min(MAX_TOTAL_EDGES / self.0.len().max(1));
         let windows = self.0.entry(cluster.clone()).or_default();
         for range in TimeRange::ALL {
-            let period = windows.entry(range).or_insert_with(|| Window::new(range)).current(now);
+            let period = windows
+                .entry(range)
+                .or_insert_with(|| Window::new(range))
+                .current(now);
             period.interval_ms = period.interval_ms.saturating_add(report.interval_ms);
             period.add_edges(report, max_edges);
             if range == TimeRange::MINUTE {
@@ -34,7 +37,8 @@ impl RateWindows {
 
     /// Forgets the clusters that no longer report.
     pub(super) fn expire(&mut self, now: UnixMillis) {
-        self.0.retain(|_, windows| windows.values_mut().any(|window| window.expire(now)));
+        self.0
+            .retain(|_, windows| windows.values_mut().any(|window| window.expire(now)));
     }
 
     /// The selected traffic of a cluster's clients to imported services, within the last minute.
@@ -52,7 +56,9 @@ impl RateWindows {
     /// The edges of each cluster.
     pub(crate) fn edges(&self, range: TimeRange, now: UnixMillis) -> Vec<TrafficReport> {
         let windows = self.0.values().filter_map(|windows| windows.get(&range));
-        windows.map(|window| window.sum(now, |sum, period| sum.add_edges(period, MAX_EDGES))).collect()
+        windows
+            .map(|window| window.sum(now, |sum, period| sum.add_edges(period, MAX_EDGES)))
+            .collect()
     }
 }
 
@@ -66,13 +72,25 @@ mod tests {
     #[test]
     fn window_keeps_traffic_after_an_empty_report_until_its_range_ends() {
         let (mut windows, east) = (RateWindows::default(), parse("east"));
-        let stats = TrafficStats { requests: 7, ..TrafficStats::default() };
+        let stats = TrafficStats {
+            requests: 7,
+            ..TrafficStats::default()
+        };
         let report = measured_imports([((parse("demo/a"), None), stats)]).traffic;
-        let empty = TrafficReport { interval_ms: 100, ..TrafficReport::default() };
+        let empty = TrafficReport {
+            interval_ms: 100,
+            ..TrafficReport::default()
+        };
         windows.add(&east, &report, UnixMillis(19_000));
         windows.add(&east, &empty, UnixMillis(21_000));
         let sum = |millis| windows.imports(&east, UnixMillis(millis), |_| true);
-        assert_eq!(sum(79_000), Some(TrafficReport { interval_ms: 5_100, ..report }));
+        assert_eq!(
+            sum(79_000),
+            Some(TrafficReport {
+                interval_ms: 5_100,
+                ..report
+            })
+        );
         assert_eq!((sum(80_000), sum(100_000)), (Some(empty), None));
         windows.expire(UnixMillis(u64::MAX));
         assert!(windows.0.is_empty());

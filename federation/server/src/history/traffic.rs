@@ -133,26 +133,57 @@ impl TrafficHistory {
 
     /// The calls to a service by calling cluster, oldest first.
     pub(crate) fn of(&self, service: &ServiceId) -> Vec<(Option<ClusterId>, Vec<Point>)> {
-        let pairs = self.series.range((service.clone(), None)..).take_while(|((of, _), _)| of == service);
+        let pairs = self
+            .series
+            .range((service.clone(), None)..)
+            .take_while(|((of, _), _)| of == service);
         let points = |((_, caller), series): (&Pair, &Series)| {
             // Minutes are more exact, where they exist.
-            let first_minute = series.minutes.front().map_or(u32::MAX, |point| point.minute);
-            let older = series.quarters.iter().filter(|point| point.minute + QUARTER <= first_minute);
+            let first_minute = series
+                .minutes
+                .front()
+                .map_or(u32::MAX, |point| point.minute);
+            let older = series
+                .quarters
+                .iter()
+                .filter(|point| point.minute + QUARTER <= first_minute);
             let older = older.map(|point| point.point(QUARTER));
-            (caller.clone(), older.chain(series.minutes.iter().map(|point| point.point(1))).collect())
+            (
+                caller.clone(),
+                older
+                    .chain(series.minutes.iter().map(|point| point.point(1)))
+                    .collect(),
+            )
         };
         pairs.map(points).collect()
     }
 
     fn insert(&mut self, period: &Period) {
         for (service, callers) in &period.pairs {
-            let Ok(service) = service.parse::<ServiceId>() else { continue };
+            let Ok(service) = service.parse::<ServiceId>() else {
+                continue;
+            };
             for (caller, (calls, failed, sizes)) in callers {
-                let series = self.series.entry((service.clone(), caller.parse().ok())).or_default();
+                let series = self
+                    .series
+                    .entry((service.clone(), caller.parse().ok()))
+                    .or_default();
                 let (minute, calls, failed, sizes) =
                     (period.minute, Latencies::bucket(*calls), *failed, *sizes);
-                let queue = if period.is_minute() { &mut series.minutes } else { &mut series.quarters };
-                push_exact(queue, StoredPoint { minute, failed, calls, sizes });
+                let queue = if period.is_minute() {
+                    &mut series.minutes
+                } else {
+                    &mut series.quarters
+                };
+                push_exact(
+                    queue,
+                    StoredPoint {
+                        minute,
+                        failed,
+                        calls,
+                        sizes,
+                    },
+                );
             }
         }
     }
@@ -175,15 +206,24 @@ impl Period {
         let mut pairs: BTreeMap<String, BTreeMap<String, _>> = BTreeMap::new();
         for ((service, caller), stats) in calls {
             let caller = caller.as_ref().map(ToString::to_string).unwrap_or_default();
-            pairs.entry(service.to_string()).or_default().insert(caller, summary(stats));
+            pairs
+                .entry(service.to_string())
+                .or_default()
+                .insert(caller, summary(stats));
         }
-        Self { minute, length, pairs }
+        Self {
+            minute,
+            length,
+            pairs,
+        }
     }
 
     /// Whether it is still part of the history.
     pub(super) fn is_current(&self, now: UnixMillis) -> bool {
         let kept = if self.length == 1 { MINUTES } else { QUARTERS };
-        let minutes = u32::try_from(kept).unwrap_or(u32::MAX).saturating_mul(self.length);
+        let minutes = u32::try_from(kept)
+            .unwrap_or(u32::MAX)
+            .saturating_mul(self.length);
         self.minute.saturating_add(minutes) >= minute_of(now)
     }
 
@@ -195,12 +235,28 @@ impl Period {
 
 /// Calls, failed calls in thousandths, and sizes.
 fn summary(stats: &TrafficStats) -> (u32, u16, Sizes) {
-    let kilobytes = stats.bytes_sent.saturating_add(stats.bytes_received).div_ceil(1_000);
+    let kilobytes = stats
+        .bytes_sent
+        .saturating_add(stats.bytes_received)
+        .div_ceil(1_000);
     let kilobytes = u32::try_from(kilobytes).unwrap_or(u32::MAX);
-    let percentile =
-        |percent| stats.latencies.percentile(percent).map_or(0, |micros| Latencies::bucket(micros.max(1)));
+    let percentile = |percent| {
+        stats
+            .latencies
+            .percentile(percent)
+            .map_or(0, |micros| Latencies::bucket(micros.max(1)))
+    };
     let failed = u16::try_from(stats.failed_share().unwrap_or_default()).unwrap_or(1_000);
-    (stats.calls(), failed, [Latencies::bucket(kilobytes), percentile(50), percentile(95), percentile(99)])
+    (
+        stats.calls(),
+        failed,
+        [
+            Latencies::bucket(kilobytes),
+            percentile(50),
+            percentile(95),
+            percentile(99),
+        ],
+    )
 }
 
 fn minute_of(now: UnixMillis) -> u32 {
@@ -219,7 +275,10 @@ mod tests {
     }
 
     fn calls(service: &str, connections: u32) -> Measurements {
-        let stats = TrafficStats { connections, ..TrafficStats::default() };
+        let stats = TrafficStats {
+            connections,
+            ..TrafficStats::default()
+        };
         testing::measured_imports([((testing::parse(service), None), stats)])
     }
 
@@ -227,7 +286,14 @@ mod tests {
     fn points(history: &TrafficHistory, service: &str) -> Vec<(u32, String)> {
         let all = history.of(&testing::parse(service));
         let points = all.iter().flat_map(|(_, points)| points);
-        points.map(|point| (point.minute - 3_000, format!("{:.0}", point.calls_per_minute))).collect()
+        points
+            .map(|point| {
+                (
+                    point.minute - 3_000,
+                    format!("{:.0}", point.calls_per_minute),
+                )
+            })
+            .collect()
     }
 
     #[test]
@@ -241,7 +307,13 @@ mod tests {
         }
         let all = points(&history, "demo/a");
         let minutes: Vec<u32> = all.iter().map(|(minute, _)| *minute).collect();
-        assert_eq!(minutes, [0, 15, 30, 45].into_iter().chain(60..120).collect::<Vec<_>>());
+        assert_eq!(
+            minutes,
+            [0, 15, 30, 45]
+                .into_iter()
+                .chain(60..120)
+                .collect::<Vec<_>>()
+        );
         assert!(all.iter().all(|(_, calls)| calls == "4"), "{all:?}");
         assert!(points(&history, "demo/b").is_empty());
 
@@ -266,6 +338,9 @@ mod tests {
             history.close_minute(recent, at(minute));
         }
         let all = history.of(&testing::parse("demo/a"));
-        assert_eq!((all.len(), all[0].0.clone(), all[0].1[0].calls_per_minute), (MAX_PAIRS + 1, None, 1.0));
+        assert_eq!(
+            (all.len(), all[0].0.clone(), all[0].1[0].calls_per_minute),
+            (MAX_PAIRS + 1, None, 1.0)
+        );
     }
 }

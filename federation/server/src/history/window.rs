@@ -19,7 +19,10 @@ pub(super) struct Window {
 
 impl Window {
     pub(super) fn new(range: TimeRange) -> Self {
-        Self { period_ms: u64::from(range.seconds()) * 1_000 / PERIODS, periods: VecDeque::new() }
+        Self {
+            period_ms: u64::from(range.seconds()) * 1_000 / PERIODS,
+            periods: VecDeque::new(),
+        }
     }
 
     /// The period for a new report. If the clock went back, it is the latest one.
@@ -47,7 +50,12 @@ impl Window {
         add: impl Fn(&mut TrafficReport, &TrafficReport),
     ) -> TrafficReport {
         let mut sum = TrafficReport::default();
-        for (_, period) in self.periods.iter().rev().filter(|(number, _)| *number >= self.first(now)) {
+        for (_, period) in self
+            .periods
+            .iter()
+            .rev()
+            .filter(|(number, _)| *number >= self.first(now))
+        {
             sum.interval_ms = sum.interval_ms.saturating_add(period.interval_ms);
             add(&mut sum, period);
         }

@@ -26,7 +26,12 @@ impl MemoryLimit {
     /// A limit of `limit` bytes. `resident` shows the present use; `pressure` is 1 while it exceeds the limit.
     #[must_use]
     pub fn new(limit: Option<u64>, resident: Gauge<u64, AtomicU64>, pressure: Gauge) -> Self {
-        Self { limit, resident, pressure, measured: Arc::default() }
+        Self {
+            limit,
+            resident,
+            pressure,
+            measured: Arc::default(),
+        }
     }
 
     /// Admits new work.
@@ -36,7 +41,11 @@ impl MemoryLimit {
     pub fn admit(&self) -> Result<(), LimitExceeded> {
         let present = self.measured.load(Ordering::Relaxed);
         match self.limit {
-            Some(limit) if present > limit => Err(LimitExceeded { quota: Quota::Memory, limit, present }),
+            Some(limit) if present > limit => Err(LimitExceeded {
+                quota: Quota::Memory,
+                limit,
+                present,
+            }),
             _ => Ok(()),
         }
     }
@@ -56,7 +65,9 @@ impl MemoryLimit {
                     "memory use is over the limit; new streams and exports are rejected"
                 );
             }
-            Ok(()) if !was_admitted => tracing::info!(resident, "memory use is under the limit again"),
+            Ok(()) if !was_admitted => {
+                tracing::info!(resident, "memory use is under the limit again")
+            }
             _ => {}
         }
     }
@@ -64,7 +75,12 @@ impl MemoryLimit {
     /// Measures memory use every second, forever.
     pub async fn watch(self) {
         loop {
-            match tokio::fs::read_to_string(PROC_STATUS).await.ok().as_deref().and_then(resident) {
+            match tokio::fs::read_to_string(PROC_STATUS)
+                .await
+                .ok()
+                .as_deref()
+                .and_then(resident)
+            {
                 Some(bytes) => self.record(bytes),
                 None => tracing::debug!(path = PROC_STATUS, "memory use cannot be read"),
             }
@@ -75,7 +91,9 @@ impl MemoryLimit {
 
 /// `VmRSS` of proc_pid_status(5), in bytes.
 fn resident(status: &str) -> Option<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:"))?;
     let kibibytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kibibytes.checked_mul(1_024)
 }
@@ -87,7 +105,10 @@ mod tests {
     #[test]
     fn resident_memory_is_parsed() {
         let cases = [
-            ("Name:\tx\nVmRSS:\t   12345 kB\nRssAnon: 1 kB\n", Some(12_345 * 1_024)),
+            (
+                "Name:\tx\nVmRSS:\t   12345 kB\nRssAnon: 1 kB\n",
+                Some(12_345 * 1_024),
+            ),
             ("Name:\tx\n", None),
             ("VmRSS: kB", None),
             ("VmRSS: 18446744073709551615 kB", None),
@@ -95,7 +116,9 @@ mod tests {
         for (status, expected) in cases {
             assert_eq!(resident(status), expected, "{status}");
         }
-        assert!(resident(&std::fs::read_to_string(PROC_STATUS).unwrap()).is_some_and(|bytes| bytes > 0));
+        assert!(
+            resident(&std::fs::read_to_string(PROC_STATUS).unwrap()).is_some_and(|bytes| bytes > 0)
+        );
     }
 
     #[test]
@@ -103,7 +126,14 @@ mod tests {
         let memory = MemoryLimit::new(Some(100), Gauge::default(), Gauge::default());
         assert_eq!(memory.admit(), Ok(()));
         memory.record(101);
-        assert_eq!(memory.admit(), Err(LimitExceeded { quota: Quota::Memory, limit: 100, present: 101 }));
+        assert_eq!(
+            memory.admit(),
+            Err(LimitExceeded {
+                quota: Quota::Memory,
+                limit: 100,
+                present: 101
+            })
+        );
         assert_eq!(memory.pressure.get(), 1);
         memory.record(100);
         assert_eq!((memory.admit(), memory.pressure.get()), (Ok(()), 0));

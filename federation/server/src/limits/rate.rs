@@ -29,7 +29,11 @@ impl TokenBucket {
     #[must_use]
     pub fn new(limits: &Limits) -> Self {
         let refill = Duration::from_secs(1) / limits.changes_per_second.get();
-        Self { refill, capacity: refill.saturating_mul(limits.changes_burst.get()), full_at: Duration::ZERO }
+        Self {
+            refill,
+            capacity: refill.saturating_mul(limits.changes_burst.get()),
+            full_at: Duration::ZERO,
+        }
     }
 
     /// Takes one token.
@@ -63,7 +67,11 @@ impl RateLimiter {
     /// All buckets are full.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
-        Self { limits, since: Instant::now(), buckets: Arc::default() }
+        Self {
+            limits,
+            since: Instant::now(),
+            buckets: Arc::default(),
+        }
     }
 
     /// For reports, each of which is a Raft entry. An agent sends one every few seconds, and after changes.
@@ -71,7 +79,11 @@ impl RateLimiter {
     pub fn for_reports() -> Self {
         let [changes_per_second, changes_burst] =
             [20, 200].map(|count| NonZeroU32::new(count).unwrap_or(NonZeroU32::MIN));
-        Self::new(Limits { changes_per_second, changes_burst, ..Limits::default() })
+        Self::new(Limits {
+            changes_per_second,
+            changes_burst,
+            ..Limits::default()
+        })
     }
 
     /// Takes a token of `cluster`.
@@ -87,7 +99,10 @@ impl RateLimiter {
         if buckets.len() >= MAX_IDLE_BUCKETS {
             buckets.retain(|_, bucket| !bucket.is_full(now));
         }
-        buckets.entry(cluster.clone()).or_insert_with(|| TokenBucket::new(&self.limits)).take(now)
+        buckets
+            .entry(cluster.clone())
+            .or_insert_with(|| TokenBucket::new(&self.limits))
+            .take(now)
     }
 
     /// Waits for a token of `cluster`. Meanwhile its stream is not read, so flow control stops the agent.
@@ -109,10 +124,17 @@ mod tests {
     #[test]
     fn bucket_allows_burst_then_steady_rate() {
         let number = |number| NonZeroU32::new(number).unwrap();
-        let limits = Limits { changes_per_second: number(10), changes_burst: number(3), ..Limits::default() };
+        let limits = Limits {
+            changes_per_second: number(10),
+            changes_burst: number(3),
+            ..Limits::default()
+        };
         let mut bucket = TokenBucket::new(&limits);
-        let taken =
-            |bucket: &mut TokenBucket, now| std::iter::from_fn(|| bucket.take(now).ok()).take(20).count();
+        let taken = |bucket: &mut TokenBucket, now| {
+            std::iter::from_fn(|| bucket.take(now).ok())
+                .take(20)
+                .count()
+        };
         assert_eq!(taken(&mut bucket, millis(1_000)), 3);
         assert_eq!(bucket.take(millis(1_000)), Err(millis(100)));
         assert_eq!(bucket.take(millis(1_060)), Err(millis(40)));
@@ -125,7 +147,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn clusters_have_separate_buckets() {
-        let limits = Limits { changes_burst: NonZeroU32::MIN, ..Limits::default() };
+        let limits = Limits {
+            changes_burst: NonZeroU32::MIN,
+            ..Limits::default()
+        };
         let rates = RateLimiter::new(limits);
         let (east, west) = ("east".parse().unwrap(), "west".parse().unwrap());
         assert_eq!(rates.take(&east), Ok(()));

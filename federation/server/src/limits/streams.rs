@@ -41,7 +41,10 @@ impl StreamLimiter {
     /// Allows `limit` streams per cluster and kind.
     #[must_use]
     pub fn new(limit: usize) -> Self {
-        Self { limit, open: Arc::default() }
+        Self {
+            limit,
+            open: Arc::default(),
+        }
     }
 
     /// Opens one more stream. `gauge` counts the streams of all clusters.
@@ -66,7 +69,11 @@ impl StreamLimiter {
         if let Some(gauge) = &gauge {
             gauge.inc();
         }
-        Ok(StreamSlot { key, streams: self.clone(), gauge })
+        Ok(StreamSlot {
+            key,
+            streams: self.clone(),
+            gauge,
+        })
     }
 }
 
@@ -75,7 +82,11 @@ impl Drop for StreamSlot {
         if let Some(gauge) = &self.gauge {
             gauge.dec();
         }
-        let mut open = self.streams.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self
+            .streams
+            .open
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let left = open.get_mut(&self.key).map_or(0, |count| {
             *count = count.saturating_sub(1);
             *count

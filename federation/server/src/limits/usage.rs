@@ -22,7 +22,10 @@ impl ExportSize {
     /// The size of `export`.
     #[must_use]
     pub fn of(export: &Export) -> Self {
-        Self { endpoints: export.endpoints.len(), bytes: export.estimated_bytes() }
+        Self {
+            endpoints: export.endpoints.len(),
+            bytes: export.estimated_bytes(),
+        }
     }
 }
 
@@ -48,7 +51,10 @@ pub enum Change {
 impl ExportUsage {
     /// The usage of a cluster that has `exports`.
     #[must_use]
-    pub fn open(limits: Limits, exports: impl IntoIterator<Item = (ServiceId, ExportSize)>) -> Self {
+    pub fn open(
+        limits: Limits,
+        exports: impl IntoIterator<Item = (ServiceId, ExportSize)>,
+    ) -> Self {
         let mut usage = Self {
             limits,
             exports: BTreeMap::new(),
@@ -108,7 +114,13 @@ impl ExportUsage {
         let (old_count, count) = (usize::from(old.is_some()), self.exports.len());
         let old = old.unwrap_or_default();
         let checks = [
-            (Quota::Exports, limit(self.limits.exports.into()), count, old_count, 1),
+            (
+                Quota::Exports,
+                limit(self.limits.exports.into()),
+                count,
+                old_count,
+                1,
+            ),
             (
                 Quota::Endpoints,
                 limit(self.limits.endpoints.into()),
@@ -116,7 +128,13 @@ impl ExportUsage {
                 old.endpoints,
                 new.endpoints,
             ),
-            (Quota::Bytes, limit(self.limits.bytes), self.total.bytes, old.bytes, new.bytes),
+            (
+                Quota::Bytes,
+                limit(self.limits.bytes),
+                self.total.bytes,
+                old.bytes,
+                new.bytes,
+            ),
         ];
         for (quota, limit, present, old, new) in checks {
             if new > old && present.saturating_sub(old).saturating_add(new) > limit {
@@ -133,8 +151,16 @@ impl ExportUsage {
         };
         let (old, new) = (old.unwrap_or_default(), size.unwrap_or_default());
         self.total = ExportSize {
-            endpoints: self.total.endpoints.saturating_sub(old.endpoints).saturating_add(new.endpoints),
-            bytes: self.total.bytes.saturating_sub(old.bytes).saturating_add(new.bytes),
+            endpoints: self
+                .total
+                .endpoints
+                .saturating_sub(old.endpoints)
+                .saturating_add(new.endpoints),
+            bytes: self
+                .total
+                .bytes
+                .saturating_sub(old.bytes)
+                .saturating_add(new.bytes),
         };
     }
 }
@@ -152,22 +178,46 @@ mod tests {
     }
 
     fn usage(exports: u32, endpoints: u32, bytes: u64) -> ExportUsage {
-        ExportUsage::open(Limits { exports, endpoints, bytes, ..Limits::default() }, [])
+        ExportUsage::open(
+            Limits {
+                exports,
+                endpoints,
+                bytes,
+                ..Limits::default()
+            },
+            [],
+        )
     }
 
     fn exceeded(quota: Quota, limit: u64, present: u64) -> Result<(), LimitExceeded> {
-        Err(LimitExceeded { quota, limit, present })
+        Err(LimitExceeded {
+            quota,
+            limit,
+            present,
+        })
     }
 
     #[test]
     fn each_limit_rejects_only_what_exceeds_it() {
         let mut usage = usage(2, 10, 100);
         assert_eq!(usage.propose(&put("a", 4, 40)), Ok(()));
-        assert_eq!(usage.propose(&put("b", 7, 10)), exceeded(Quota::Endpoints, 10, 4));
-        assert_eq!(usage.propose(&put("b", 6, 61)), exceeded(Quota::Bytes, 100, 40));
+        assert_eq!(
+            usage.propose(&put("b", 7, 10)),
+            exceeded(Quota::Endpoints, 10, 4)
+        );
+        assert_eq!(
+            usage.propose(&put("b", 6, 61)),
+            exceeded(Quota::Bytes, 100, 40)
+        );
         assert_eq!(usage.propose(&put("b", 6, 60)), Ok(()));
-        assert_eq!(usage.propose(&put("c", 0, 0)), exceeded(Quota::Exports, 2, 2));
-        assert_eq!(usage.propose(&put("a", 5, 40)), exceeded(Quota::Endpoints, 10, 10));
+        assert_eq!(
+            usage.propose(&put("c", 0, 0)),
+            exceeded(Quota::Exports, 2, 2)
+        );
+        assert_eq!(
+            usage.propose(&put("a", 5, 40)),
+            exceeded(Quota::Endpoints, 10, 10)
+        );
         assert_eq!(usage.propose(&Change::Remove(service("b"))), Ok(()));
         assert_eq!(usage.propose(&put("c", 6, 60)), Ok(()));
         assert!(usage.contains(&service("c")) && !usage.contains(&service("b")));
@@ -182,18 +232,38 @@ mod tests {
         usage.propose(&put("b", 1, 1)).unwrap();
         usage.propose(&put("b", 9, 9)).unwrap();
         usage.settle([put("b", 1, 1)]);
-        assert_eq!(usage.total, ExportSize { endpoints: 1, bytes: 1 });
+        assert_eq!(
+            usage.total,
+            ExportSize {
+                endpoints: 1,
+                bytes: 1
+            }
+        );
         usage.propose(&Change::Remove(service("b"))).unwrap();
         usage.settle([]);
-        assert_eq!(usage.propose(&put("c", 0, 0)), exceeded(Quota::Exports, 1, 1));
+        assert_eq!(
+            usage.propose(&put("c", 0, 0)),
+            exceeded(Quota::Exports, 1, 1)
+        );
     }
 
     #[test]
     fn lowered_limit_allows_reductions() {
-        let limits = Limits { exports: 1, endpoints: 5, bytes: 5, ..Limits::default() };
-        let size = ExportSize { endpoints: 6, bytes: 6 };
+        let limits = Limits {
+            exports: 1,
+            endpoints: 5,
+            bytes: 5,
+            ..Limits::default()
+        };
+        let size = ExportSize {
+            endpoints: 6,
+            bytes: 6,
+        };
         let mut usage = ExportUsage::open(limits, ["a", "b"].map(|name| (service(name), size)));
         assert_eq!(usage.propose(&put("a", 6, 5)), Ok(()));
-        assert_eq!(usage.propose(&put("a", 7, 5)), exceeded(Quota::Endpoints, 5, 12));
+        assert_eq!(
+            usage.propose(&put("a", 7, 5)),
+            exceeded(Quota::Endpoints, 5, 12)
+        );
     }
 }

@@ -15,11 +15,19 @@ impl Collector for ClusterCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
         let values = |cluster: &Cluster| {
             let alive = f64::from(u8::from(cluster.lease.is_held()));
-            (cluster.id.clone(), [alive, f64::from(cluster.traffic.get()) / 100.0])
+            (
+                cluster.id.clone(),
+                [alive, f64::from(cluster.traffic.get()) / 100.0],
+            )
         };
-        let clusters: Vec<_> = self.0.read(|state, _| state.clusters().map(values).collect());
+        let clusters: Vec<_> = self
+            .0
+            .read(|state, _| state.clusters().map(values).collect());
         let metrics = [
-            ("isthmus_cluster_alive", "1 while the lease of a cluster is valid"),
+            (
+                "isthmus_cluster_alive",
+                "1 while the lease of a cluster is valid",
+            ),
             (
                 "isthmus_cluster_traffic_ratio",
                 "Share of its normal traffic that a cluster receives: 1 unless it is drained",
@@ -29,7 +37,8 @@ impl Collector for ClusterCollector {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             for (cluster, values) in &clusters {
                 let value = values.get(index).copied().unwrap_or_default();
-                ConstGauge::new(value).encode(family.encode_family(&[("cluster", cluster.as_str())])?)?;
+                ConstGauge::new(value)
+                    .encode(family.encode_family(&[("cluster", cluster.as_str())])?)?;
             }
         }
         Ok(())

@@ -12,8 +12,8 @@ use federation_trust::JoinTokenText;
 use tonic::{Code, Request, Response, Status};
 
 use super::{
-    Context, ResponseStream, audit, backup, dashboard, drain, host_grants, membership, relationships, tokens,
-    traffic, trust, trust_domains,
+    Context, ResponseStream, audit, backup, dashboard, drain, host_grants, membership,
+    relationships, tokens, traffic, trust, trust_domains,
 };
 use crate::trust::clusters_with_shared_ca;
 use crate::{authz, expiry};
@@ -61,15 +61,25 @@ impl Admin for AdminService {
             disconnected_millis: health.now.since(*since),
         };
         let shared_cas = self.0.node.read(|state, _| clusters_with_shared_ca(state));
-        let refused_agent = |RefusedAgent { cluster, instance, copied, trust_domain }| wire::RefusedAgent {
+        let refused_agent = |RefusedAgent {
+                                 cluster,
+                                 instance,
+                                 copied,
+                                 trust_domain,
+                             }| wire::RefusedAgent {
             cluster,
             instance,
             copied,
             trust_domain,
         };
         // Two lists, because an earlier CLI advises to remove the cluster of each entry in `refused_agents`.
-        let agents = self.0.recently_refused_agents().into_iter().map(refused_agent);
-        let (refused_agents, refused_trust_domains) = agents.partition(|agent| agent.trust_domain.is_none());
+        let agents = self
+            .0
+            .recently_refused_agents()
+            .into_iter()
+            .map(refused_agent);
+        let (refused_agents, refused_trust_domains) =
+            agents.partition(|agent| agent.trust_domain.is_none());
         Ok(Response::new(wire::StatusResponse {
             clusterset: self.0.trust.clusterset().to_string(),
             server_id: self.0.node.id().0,
@@ -90,12 +100,22 @@ impl Admin for AdminService {
             leader_unix_millis: self.0.node.last_batch_at().0,
             expired,
             ending: expiry::expiring_certificates(&self.0.node, &self.0.trust),
-            refused: refused.into_iter().map(|(reason, count)| (reason.to_owned(), count)).collect(),
+            refused: refused
+                .into_iter()
+                .map(|(reason, count)| (reason.to_owned(), count))
+                .collect(),
             refused_agents,
             refused_trust_domains,
-            shared_cas: shared_cas.into_iter().map(|clusters| wire::SharedCa { clusters }).collect(),
+            shared_cas: shared_cas
+                .into_iter()
+                .map(|clusters| wire::SharedCa { clusters })
+                .collect(),
             calls: health.call_problems.iter().map(Into::into).collect(),
-            disconnected_agents: health.disconnected_agents.iter().map(disconnected).collect(),
+            disconnected_agents: health
+                .disconnected_agents
+                .iter()
+                .map(disconnected)
+                .collect(),
             conflicting_services: to_u32(health.catalog.conflict_count()),
             disk_full: self.0.node.disk_status().borrow().low,
             proxy_problems: health.proxies.iter().cloned().map(Into::into).collect(),
@@ -119,7 +139,14 @@ impl Admin for AdminService {
             .into(),
             matched_index: member.matched,
         };
-        let members = self.0.node.status().members.into_iter().map(member).collect();
+        let members = self
+            .0
+            .node
+            .status()
+            .members
+            .into_iter()
+            .map(member)
+            .collect();
         Ok(Response::new(wire::MembersResponse { members }))
     }
 
@@ -160,32 +187,56 @@ impl Admin for AdminService {
         request: Request<wire::CreateTokenRequest>,
     ) -> Result<Response<wire::CreateTokenResponse>, Status> {
         let operator = self.operator(&request)?;
-        let wire::CreateTokenRequest { cluster, ttl_seconds, trust_domain } = request.into_inner();
-        let cluster: ClusterId =
-            cluster.parse().map_err(|error| self.0.refuse_invalid("bad_cluster", &error))?;
+        let wire::CreateTokenRequest {
+            cluster,
+            ttl_seconds,
+            trust_domain,
+        } = request.into_inner();
+        let cluster: ClusterId = cluster
+            .parse()
+            .map_err(|error| self.0.refuse_invalid("bad_cluster", &error))?;
         let ttl = match ttl_seconds {
             0 => DEFAULT_TOKEN_TTL,
             seconds if seconds > MAX_TOKEN_TTL.as_secs() => {
-                let message =
-                    format!("the lifetime of a token is at most {} seconds", MAX_TOKEN_TTL.as_secs());
+                let message = format!(
+                    "the lifetime of a token is at most {} seconds",
+                    MAX_TOKEN_TTL.as_secs()
+                );
                 return Err(self.0.refuse(Code::InvalidArgument, "bad_ttl", message));
             }
             seconds => Duration::from_secs(seconds),
         };
         let token = JoinTokenText::generate(cluster.clone(), self.0.trust.ca_sha256());
-        let expires = self.0.node.now().plus(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
+        let expires = self
+            .0
+            .node
+            .now()
+            .plus(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
         let by = Some(Operator::from_certificate(&operator));
         let hash = token.secret_hash();
-        let mut commands = vec![Command::CreateToken { hash, cluster: cluster.clone(), expires, by }];
+        let mut commands = vec![Command::CreateToken {
+            hash,
+            cluster: cluster.clone(),
+            expires,
+            by,
+        }];
         if !trust_domain.is_empty() {
-            let assignment =
-                trust_domains::assignment(&self.0, &operator, cluster.clone(), &trust_domain, Some(hash));
+            let assignment = trust_domains::assignment(
+                &self.0,
+                &operator,
+                cluster.clone(),
+                &trust_domain,
+                Some(hash),
+            );
             commands.push(assignment.await?);
         }
         self.0.commit_all(commands).await?;
         tracing::info!(operator, %cluster, seconds = ttl.as_secs(), "join token created");
         let token = token.to_string();
-        Ok(Response::new(wire::CreateTokenResponse { token, expires_unix_millis: expires.0 }))
+        Ok(Response::new(wire::CreateTokenResponse {
+            token,
+            expires_unix_millis: expires.0,
+        }))
     }
 
     async fn list_tokens(
@@ -297,7 +348,9 @@ impl Admin for AdminService {
         request: Request<wire::DemandRequest>,
     ) -> Result<Response<wire::DemandResponse>, Status> {
         self.operator(&request)?;
-        traffic::demand(&self.0, request.into_inner()).await.map(Response::new)
+        traffic::demand(&self.0, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn grant_host(
@@ -305,7 +358,9 @@ impl Admin for AdminService {
         request: Request<wire::GrantHostRequest>,
     ) -> Result<Response<wire::GrantHostResponse>, Status> {
         let operator = self.operator(&request)?;
-        host_grants::grant(&self.0, &operator, request.into_inner()).await.map(Response::new)
+        host_grants::grant(&self.0, &operator, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn remove_cluster(
@@ -324,21 +379,38 @@ impl Admin for AdminService {
         let as_cluster = request.into_inner().as_cluster;
         let as_cluster: Option<ClusterId> = match as_cluster.as_str() {
             "" => None,
-            text => Some(text.parse().map_err(|error| self.0.refuse_invalid("bad_cluster", &error))?),
+            text => Some(
+                text.parse()
+                    .map_err(|error| self.0.refuse_invalid("bad_cluster", &error))?,
+            ),
         };
         let (revision, items, inputs) = self.0.node.read(|state, _| {
-            let items = as_cluster.as_ref().map_or_else(|| all_items(state), |c| state.snapshot_for(c));
+            let items = as_cluster
+                .as_ref()
+                .map_or_else(|| all_items(state), |c| state.snapshot_for(c));
             let clusters = state.clusters().map(|cluster| &cluster.id);
-            let selected = clusters.filter(|id| as_cluster.as_ref().is_none_or(|selected| selected == *id));
+            let selected =
+                clusters.filter(|id| as_cluster.as_ref().is_none_or(|selected| selected == *id));
             let inputs = selected.map(|id| (id.clone(), self.0.health.live.inputs(state, id)));
             (state.revision(), items, inputs.collect::<Vec<_>>())
         });
-        let health = as_cluster.as_ref().map(|cluster| calls_health(&self.0, cluster));
-        let outlooks = inputs.iter().map(|(cluster, inputs)| (cluster, inputs.as_ref()).into()).collect();
+        let health = as_cluster
+            .as_ref()
+            .map(|cluster| calls_health(&self.0, cluster));
+        let outlooks = inputs
+            .iter()
+            .map(|(cluster, inputs)| (cluster, inputs.as_ref()).into())
+            .collect();
         let items = items.iter().map(Into::into).collect();
         let leader_unix_millis = self.0.node.last_batch_at().0;
         let revision = revision.0;
-        Ok(Response::new(wire::CatalogResponse { revision, items, leader_unix_millis, outlooks, health }))
+        Ok(Response::new(wire::CatalogResponse {
+            revision,
+            items,
+            leader_unix_millis,
+            outlooks,
+            health,
+        }))
     }
 
     async fn traffic(
@@ -374,7 +446,10 @@ impl Admin for AdminService {
         request: Request<wire::AuditRequest>,
     ) -> Result<Response<Self::AuditStream>, Status> {
         self.operator(&request)?;
-        Ok(Response::new(audit::audit(Arc::clone(&self.0), &request.into_inner())))
+        Ok(Response::new(audit::audit(
+            Arc::clone(&self.0),
+            &request.into_inner(),
+        )))
     }
 
     type BackupStream = ResponseStream<wire::BackupPiece>;
@@ -392,14 +467,22 @@ impl Admin for AdminService {
 fn calls_health(context: &Context, caller: &ClusterId) -> wire::CallsHealth {
     let report = context.health.report();
     let unhealthy = report.calls.unhealthy.iter();
-    let of_caller = unhealthy.filter_map(|(service, callers)| Some((service, callers.get(caller)?).into()));
-    wire::CallsHealth { unhealthy: of_caller.collect() }
+    let of_caller =
+        unhealthy.filter_map(|(service, callers)| Some((service, callers.get(caller)?).into()));
+    wire::CallsHealth {
+        unhealthy: of_caller.collect(),
+    }
 }
 
 fn all_items(state: &State) -> Vec<Item> {
     let clusters = state.clusters().cloned().map(Item::Cluster);
     let bundles = state.bundles().map(Item::Bundle);
-    let vips = state.vips().map(|(service, vip)| Item::Vip(service.clone(), *vip));
-    let exports = state.exports().cloned().map(|export| Item::Export(Arc::new(export)));
+    let vips = state
+        .vips()
+        .map(|(service, vip)| Item::Vip(service.clone(), *vip));
+    let exports = state
+        .exports()
+        .cloned()
+        .map(|export| Item::Export(Arc::new(export)));
     clusters.chain(bundles).chain(vips).chain(exports).collect()
 }

@@ -35,11 +35,19 @@ impl Context {
             StreamKind::Report | StreamKind::Count => None,
         };
         if kind != StreamKind::Report {
-            self.memory.admit().map_err(|exceeded| self.refuse_over_limit(exceeded))?;
+            self.memory
+                .admit()
+                .map_err(|exceeded| self.refuse_over_limit(exceeded))?;
         }
-        let slot =
-            self.streams.open(&cluster, kind, gauge).map_err(|exceeded| self.refuse_over_limit(exceeded))?;
-        Ok(AgentStream { cluster, caller, slot })
+        let slot = self
+            .streams
+            .open(&cluster, kind, gauge)
+            .map_err(|exceeded| self.refuse_over_limit(exceeded))?;
+        Ok(AgentStream {
+            cluster,
+            caller,
+            slot,
+        })
     }
 
     /// Refuses a caller whose certificate is revoked or whose cluster is removed.
@@ -85,10 +93,18 @@ impl Context {
         cluster: &ClusterId,
         csr: &VerifiedCsr,
     ) -> Result<Vec<Vec<u8>>, Status> {
-        let removed_at = self.node.read(|state, _| state.removed_cluster(cluster).map(|removed| removed.at));
-        self.trust.issue_agent_certificate(cluster, csr, removed_at).map_err(|error| {
-            tracing::error!(error = %chain(&error), "agent certificate could not be issued");
-            self.refuse(Code::Internal, "issuing_failed", "the certificate could not be issued")
-        })
+        let removed_at = self
+            .node
+            .read(|state, _| state.removed_cluster(cluster).map(|removed| removed.at));
+        self.trust
+            .issue_agent_certificate(cluster, csr, removed_at)
+            .map_err(|error| {
+                tracing::error!(error = %chain(&error), "agent certificate could not be issued");
+                self.refuse(
+                    Code::Internal,
+                    "issuing_failed",
+                    "the certificate could not be issued",
+                )
+            })
     }
 }

@@ -29,7 +29,13 @@ pub(super) fn audit(
 ) -> ResponseStream<wire::AuditRecord> {
     let applied = context.node.applied();
     let (after, follow) = (request.after, request.follow);
-    let audit = Audit { context, applied, after, follow, pending: VecDeque::new() };
+    let audit = Audit {
+        context,
+        applied,
+        after,
+        follow,
+        pending: VecDeque::new(),
+    };
     Box::pin(stream::unfold(Some(audit), |audit| async {
         let mut audit = audit?;
         match audit.next().await {
@@ -49,8 +55,9 @@ impl Audit {
             // Marked before the state is read, so that an entry applied in between wakes the next round.
             self.applied.mark_unchanged();
             let (after, context) = (self.after, &self.context);
-            self.pending =
-                context.node.read(|state, _| state.audit().after(after).take(PAGE).cloned().collect());
+            self.pending = context
+                .node
+                .read(|state, _| state.audit().after(after).take(PAGE).cloned().collect());
             if let Some(last) = self.pending.back() {
                 self.after = last.number;
                 continue;

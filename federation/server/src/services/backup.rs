@@ -24,32 +24,61 @@ pub(super) async fn backup(
     operator: &str,
 ) -> Result<ResponseStream<wire::BackupPiece>, Status> {
     let by = Operator::from_certificate(operator);
-    let command = Command::RecordOperation { by, operation: Operation::BackupSaved };
-    let committed = context.node.propose(vec![command]).await.map_err(|e| context.refuse_uncommitted(&e))?;
-    if !context.node.wait_applied(committed.revision, CATCH_UP_TIMEOUT).await {
+    let command = Command::RecordOperation {
+        by,
+        operation: Operation::BackupSaved,
+    };
+    let committed = context
+        .node
+        .propose(vec![command])
+        .await
+        .map_err(|e| context.refuse_uncommitted(&e))?;
+    if !context
+        .node
+        .wait_applied(committed.revision, CATCH_UP_TIMEOUT)
+        .await
+    {
         return Err(context.refuse(
             Code::Unavailable,
             "lagging",
             "this server lags behind; retry, or ask another server",
         ));
     }
-    let (state, at) = (context.node.read(|state, _| state.clone()), context.node.last_batch_at());
-    let (clusterset, version) =
-        (context.trust.clusterset().clone(), federation_kit::build_info::version().to_string());
-    let encoded = tokio::task::spawn_blocking(move || Backup::of(state, clusterset, at, version).to_bytes());
+    let (state, at) = (
+        context.node.read(|state, _| state.clone()),
+        context.node.last_batch_at(),
+    );
+    let (clusterset, version) = (
+        context.trust.clusterset().clone(),
+        federation_kit::build_info::version().to_string(),
+    );
+    let encoded =
+        tokio::task::spawn_blocking(move || Backup::of(state, clusterset, at, version).to_bytes());
     let failed = |error: &(dyn std::error::Error + 'static)| {
         tracing::error!(error = %chain(error), "backup failed");
         Status::internal("the backup could not be written")
     };
-    let bytes = encoded.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
-    tracing::info!(operator, bytes = bytes.len(), revision = committed.revision.0, "backup created");
+    let bytes = encoded
+        .await
+        .map_err(|error| failed(&error))?
+        .map_err(|error| failed(&error))?;
+    tracing::info!(
+        operator,
+        bytes = bytes.len(),
+        revision = committed.revision.0,
+        "backup created"
+    );
     Ok(chunks(Bytes::from(bytes)))
 }
 
 fn chunks(mut remaining: Bytes) -> ResponseStream<wire::BackupPiece> {
     Box::pin(stream::iter(std::iter::from_fn(move || {
         let chunk = remaining.split_to(remaining.len().min(CHUNK));
-        (!chunk.is_empty()).then(|| Ok(wire::BackupPiece { bytes: chunk.to_vec() }))
+        (!chunk.is_empty()).then(|| {
+            Ok(wire::BackupPiece {
+                bytes: chunk.to_vec(),
+            })
+        })
     })))
 }
 
@@ -62,10 +91,20 @@ mod tests {
     #[tokio::test]
     async fn chunks_add_up_to_the_backup() {
         for length in [0, 1, CHUNK, CHUNK + 1, 3 * CHUNK + 7] {
-            let whole: Vec<u8> = (0..length).map(|at| u8::try_from(at % 251).unwrap()).collect();
-            let sent: Vec<_> = chunks(Bytes::from(whole.clone())).map(Result::unwrap).collect().await;
+            let whole: Vec<u8> = (0..length)
+                .map(|at| u8::try_from(at % 251).unwrap())
+                .collect();
+            let sent: Vec<_> = chunks(Bytes::from(whole.clone()))
+                .map(Result::unwrap)
+                .collect()
+                .await;
             assert!(sent.iter().all(|chunk| chunk.bytes.len() <= CHUNK));
-            assert_eq!(sent.into_iter().flat_map(|chunk| chunk.bytes).collect::<Vec<u8>>(), whole);
+            assert_eq!(
+                sent.into_iter()
+                    .flat_map(|chunk| chunk.bytes)
+                    .collect::<Vec<u8>>(),
+                whole
+            );
         }
     }
 }

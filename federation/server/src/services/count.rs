@@ -36,7 +36,14 @@ pub(super) fn count(
     requests: Streaming<wire::CountRequest>,
 ) -> ResponseStream<wire::CountResponse> {
     let changes = context.health.live.counts.changes();
-    let count = Count { context, cluster, requests, changes, sent: 0, _slot: slot };
+    let count = Count {
+        context,
+        cluster,
+        requests,
+        changes,
+        sent: 0,
+        _slot: slot,
+    };
     Box::pin(stream::unfold(Some(count), |count| async {
         let mut count = count?;
         match count.next().await {
@@ -53,7 +60,12 @@ impl Count {
             loop {
                 if self.sent < *self.changes.borrow_and_update() {
                     sleep(DELAY).await;
-                    let counts = self.context.health.live.counts.of_others(&self.cluster, &mut self.sent);
+                    let counts = self
+                        .context
+                        .health
+                        .live
+                        .counts
+                        .of_others(&self.cluster, &mut self.sent);
                     if !counts.is_empty() {
                         return counts;
                     }
@@ -65,8 +77,11 @@ impl Count {
         let received = async {
             loop {
                 let received = self.requests.message().await;
-                let request = received.inspect_err(|status| self.context.count_stream_error(status))?;
-                let Some(request) = request else { return Ok(()) };
+                let request =
+                    received.inspect_err(|status| self.context.count_stream_error(status))?;
+                let Some(request) = request else {
+                    return Ok(());
+                };
                 record(&self.context, &self.cluster, request)?;
             }
         };
@@ -81,11 +96,22 @@ impl Count {
     }
 }
 
-fn record(context: &Context, cluster: &ClusterId, request: wire::CountRequest) -> Result<(), Status> {
-    let instance: InstanceId =
-        request.instance.parse().map_err(|error| context.refuse_invalid("invalid", &error))?;
+fn record(
+    context: &Context,
+    cluster: &ClusterId,
+    request: wire::CountRequest,
+) -> Result<(), Status> {
+    let instance: InstanceId = request
+        .instance
+        .parse()
+        .map_err(|error| context.refuse_invalid("invalid", &error))?;
     context.check_owner(cluster, &instance)?;
-    let counts = request_counts(request.counts).map_err(|error| context.refuse_invalid("invalid", &error))?;
-    context.health.live.counts.record(cluster, counts, context.node.now());
+    let counts = request_counts(request.counts)
+        .map_err(|error| context.refuse_invalid("invalid", &error))?;
+    context
+        .health
+        .live
+        .counts
+        .record(cluster, counts, context.node.now());
     Ok(())
 }

@@ -21,8 +21,14 @@ pub struct DashboardAddresses {
 }
 
 /// Returns a sign-in link if the HTTPS port is configured, and the loopback address otherwise.
-pub(super) fn open(context: &Context, operator: &str, caller: Caller) -> wire::OpenDashboardResponse {
-    let DashboardAddresses { loopback, https, .. } = context.dashboard;
+pub(super) fn open(
+    context: &Context,
+    operator: &str,
+    caller: Caller,
+) -> wire::OpenDashboardResponse {
+    let DashboardAddresses {
+        loopback, https, ..
+    } = context.dashboard;
     let link = https.map(|_| context.sessions.create_link(caller, Instant::now()));
     if link.is_some() {
         tracing::info!(operator, "dashboard sign-in link created");
@@ -32,6 +38,8 @@ pub(super) fn open(context: &Context, operator: &str, caller: Caller) -> wire::O
         https_port: https.map(u32::from),
         secret: link.map(|link| link.text().to_owned()).unwrap_or_default(),
         life_seconds: LINK_LIFETIME.as_secs(),
-        loopback_address: loopback.map(|address| address.to_string()).unwrap_or_default(),
+        loopback_address: loopback
+            .map(|address| address.to_string())
+            .unwrap_or_default(),
     }
 }

@@ -23,17 +23,46 @@ pub(crate) async fn drain(
     operator: &str,
     request: &wire::DrainRequest,
 ) -> Result<Response<wire::DrainResponse>, Status> {
-    let wire::DrainRequest { cluster, percent, over_seconds, force, gateway } = request.clone();
+    let wire::DrainRequest {
+        cluster,
+        percent,
+        over_seconds,
+        force,
+        gateway,
+    } = request.clone();
     let scope = DrainScope::Cluster.to_string();
-    let request = wire::StartDrainRequest { cluster, scope, percent, over_seconds, force, options: None };
+    let request = wire::StartDrainRequest {
+        cluster,
+        scope,
+        percent,
+        over_seconds,
+        force,
+        options: None,
+    };
     if gateway.is_empty() {
         return start_drain(context, operator, &request).await;
     }
-    let DrainRequest { cluster, to, duration_ms, .. } = parse(context, &request)?;
+    let DrainRequest {
+        cluster,
+        to,
+        duration_ms,
+        ..
+    } = parse(context, &request)?;
     tracing::info!(operator, %cluster, %gateway, %to, seconds = over_seconds, "drain requested");
-    let gateway = gateway.parse().map_err(|error| context.refuse_invalid("bad_gateway", &error))?;
+    let gateway = gateway
+        .parse()
+        .map_err(|error| context.refuse_invalid("bad_gateway", &error))?;
     let by = Operator::from_certificate(operator);
-    let revision = context.commit(Command::DrainGateway { cluster, gateway, to, duration_ms, by }).await?.0;
+    let revision = context
+        .commit(Command::DrainGateway {
+            cluster,
+            gateway,
+            to,
+            duration_ms,
+            by,
+        })
+        .await?
+        .0;
     Ok(Response::new(wire::DrainResponse { revision }))
 }
 
@@ -43,7 +72,14 @@ pub(crate) async fn start_drain(
     request: &wire::StartDrainRequest,
 ) -> Result<Response<wire::DrainResponse>, Status> {
     let (seconds, request) = (request.over_seconds, parse(context, request)?);
-    let DrainRequest { cluster, scope, to, options, force, .. } = &request;
+    let DrainRequest {
+        cluster,
+        scope,
+        to,
+        options,
+        force,
+        ..
+    } = &request;
     tracing::info!(operator, %cluster, %scope, %to, seconds, ?options, force, "drain requested");
     if !request.is_plain() {
         context.check_all_upgraded(GEO_FAILOVER_COMMAND_SET).await?;
@@ -53,9 +89,16 @@ pub(crate) async fn start_drain(
         context.metrics.commands.inc();
         let committed = context.node.propose(vec![command]).await;
         let committed = committed.map_err(|error| context.refuse_uncommitted(&error))?;
-        let is_applied = context.node.wait_applied(committed.revision, CATCH_UP_TIMEOUT).await;
+        let is_applied = context
+            .node
+            .wait_applied(committed.revision, CATCH_UP_TIMEOUT)
+            .await;
         match committed.outcomes.into_iter().find_map(Result::err) {
-            None => return Ok(Response::new(wire::DrainResponse { revision: committed.revision.0 })),
+            None => {
+                return Ok(Response::new(wire::DrainResponse {
+                    revision: committed.revision.0,
+                }));
+            }
             Some(Rejection::DrainsChanged) if is_applied => {}
             Some(Rejection::DrainsChanged) => return Err(refuse_lagging(context)),
             Some(rejection) => return Err(context.refuse_rejected(&rejection)),
@@ -75,27 +118,60 @@ async fn checked_command(
     operator: &str,
     request: DrainRequest,
 ) -> Result<Command, Status> {
-    let (state, now) = (context.node.read(|state, _| state.clone()), context.node.now());
-    let is_outdated = state.next_lease_due().is_some() && now.since(state.now()) > MAX_CATALOG_AGE_MILLIS;
+    let (state, now) = (
+        context.node.read(|state, _| state.clone()),
+        context.node.now(),
+    );
+    let is_outdated =
+        state.next_lease_due().is_some() && now.since(state.now()) > MAX_CATALOG_AGE_MILLIS;
     if request.is_guarded() && is_outdated {
         return Err(refuse_lagging(context));
     }
-    let (live, by) = (context.health.live.clone(), Operator::from_certificate(operator));
+    let (live, by) = (
+        context.health.live.clone(),
+        Operator::from_certificate(operator),
+    );
     let checked = tokio::task::spawn_blocking(move || {
         guard::check(&request, &state, &live, now).map(|()| to_command(request, &state, by))
     });
-    let checked = checked.await.map_err(|_| Status::internal("the check of the drain failed"))?;
+    let checked = checked
+        .await
+        .map_err(|_| Status::internal("the check of the drain failed"))?;
     checked.map_err(|(reason, message)| context.refuse(Code::FailedPrecondition, reason, message))
 }
 
 fn to_command(request: DrainRequest, state: &State, by: Operator) -> Command {
-    let (is_plain, checked_at) = (request.is_plain(), request.is_guarded().then(|| state.drain_sequence()));
-    let DrainRequest { cluster, scope, to, duration_ms, options, force } = request;
+    let (is_plain, checked_at) = (
+        request.is_plain(),
+        request.is_guarded().then(|| state.drain_sequence()),
+    );
+    let DrainRequest {
+        cluster,
+        scope,
+        to,
+        duration_ms,
+        options,
+        force,
+    } = request;
     if is_plain && state.command_set() < GEO_FAILOVER_COMMAND_SET {
         // This command has no `checked_at`. Its own check finds a concurrent drain of the only other exporter.
-        return Command::Drain { cluster, to, duration_ms, force, by };
+        return Command::Drain {
+            cluster,
+            to,
+            duration_ms,
+            force,
+            by,
+        };
     }
-    Command::StartDrain { cluster, scope, to, duration_ms, options, checked_at, by }
+    Command::StartDrain {
+        cluster,
+        scope,
+        to,
+        duration_ms,
+        options,
+        checked_at,
+        by,
+    }
 }
 
 fn refuse_lagging(context: &Context) -> Status {
@@ -104,10 +180,18 @@ fn refuse_lagging(context: &Context) -> Status {
 }
 
 pub(super) fn list(context: &Context) -> wire::DrainsResponse {
-    let (revision, drains) =
-        context.node.read(|state, _| (state.revision().0, active_drains(state, &context.health.live)));
+    let (revision, drains) = context.node.read(|state, _| {
+        (
+            state.revision().0,
+            active_drains(state, &context.health.live),
+        )
+    });
     let leader_unix_millis = context.node.last_batch_at().0;
-    wire::DrainsResponse { drains: drains.iter().map(Into::into).collect(), leader_unix_millis, revision }
+    wire::DrainsResponse {
+        drains: drains.iter().map(Into::into).collect(),
+        leader_unix_millis,
+        revision,
+    }
 }
 
 /// The drains of clusters, services and zones, with their remaining connections.
@@ -116,8 +200,14 @@ pub(crate) fn active_drains(state: &State, live: &LiveMeasurements) -> Vec<Activ
         // The last report may be about an earlier drain of the same scope.
         let is_complete = drain.to == Traffic::NONE && drain.traffic(state.now()) == Traffic::NONE;
         let measured = if is_complete { live.of(cluster) } else { None };
-        let open_connections = measured.and_then(|measured| measured.drained_connections.get(scope).copied());
-        ActiveDrain { cluster: cluster.clone(), scope: scope.clone(), drain: *drain, open_connections }
+        let open_connections =
+            measured.and_then(|measured| measured.drained_connections.get(scope).copied());
+        ActiveDrain {
+            cluster: cluster.clone(),
+            scope: scope.clone(),
+            drain: *drain,
+            open_connections,
+        }
     });
     drains.collect()
 }

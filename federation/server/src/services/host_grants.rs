@@ -15,24 +15,39 @@ pub(super) async fn grant(
     operator: &str,
     request: wire::GrantHostRequest,
 ) -> Result<wire::GrantHostResponse, Status> {
-    let host: GlobalHost =
-        request.host.parse().map_err(|error| context.refuse_invalid("bad_host", &error))?;
-    if let Some(domain) = host.as_str().strip_prefix("*.").filter(|domain| !domain.contains('.')) {
-        let message =
-            format!("{host} covers a whole top-level domain; name your domain, such as *.example.{domain}");
+    let host: GlobalHost = request
+        .host
+        .parse()
+        .map_err(|error| context.refuse_invalid("bad_host", &error))?;
+    if let Some(domain) = host
+        .as_str()
+        .strip_prefix("*.")
+        .filter(|domain| !domain.contains('.'))
+    {
+        let message = format!(
+            "{host} covers a whole top-level domain; name your domain, such as *.example.{domain}"
+        );
         return Err(context.refuse(Code::InvalidArgument, "bad_host", message));
     }
     let mut grants = BTreeMap::new();
     for (cluster, grant) in request.grants {
-        let cluster: ClusterId =
-            cluster.parse().map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
-        let grant =
-            HostGrant::try_from(grant).map_err(|error| context.refuse_invalid("bad_grant", &error))?;
+        let cluster: ClusterId = cluster
+            .parse()
+            .map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
+        let grant = HostGrant::try_from(grant)
+            .map_err(|error| context.refuse_invalid("bad_grant", &error))?;
         grants.insert(cluster, grant);
     }
     context.check_all_upgraded(GEO_FAILOVER_COMMAND_SET).await?;
     let (clusters, by) = (grants.len(), Operator::from_certificate(operator));
-    let revision = context.commit(Command::GrantHost { host: host.clone(), grants, by }).await?.0;
+    let revision = context
+        .commit(Command::GrantHost {
+            host: host.clone(),
+            grants,
+            by,
+        })
+        .await?
+        .0;
     tracing::info!(operator, %host, clusters, "grants of a global host replaced");
     Ok(wire::GrantHostResponse { revision })
 }

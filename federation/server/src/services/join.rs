@@ -28,7 +28,10 @@ pub(super) struct JoinLimits {
 
 impl Default for JoinLimits {
     fn default() -> Self {
-        Self { waiting: ConnectionLimit::new(MAX_WAITING), redeeming: ConnectionLimit::new(MAX_REDEEMING) }
+        Self {
+            waiting: ConnectionLimit::new(MAX_WAITING),
+            redeeming: ConnectionLimit::new(MAX_REDEEMING),
+        }
     }
 }
 
@@ -38,17 +41,34 @@ pub(super) async fn join(
     source: Option<Source>,
     request: wire::JoinRequest,
 ) -> Result<wire::JoinResponse, Status> {
-    let cluster: ClusterId =
-        request.cluster.parse().map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
-    let hash =
-        secret_hash_of(&request.token_secret).map_err(|error| context.refuse_invalid("bad_token", &error))?;
+    let cluster: ClusterId = request
+        .cluster
+        .parse()
+        .map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
+    let hash = secret_hash_of(&request.token_secret)
+        .map_err(|error| context.refuse_invalid("bad_token", &error))?;
     let owner = match cluster_of(context, hash) {
         Some(owner) => owner,
-        None => within(context, &context.joins.waiting, source, wait_for_token(context, hash)).await?,
+        None => {
+            within(
+                context,
+                &context.joins.waiting,
+                source,
+                wait_for_token(context, hash),
+            )
+            .await?
+        }
     };
     let redeem = async {
-        let csr = verify_csr(&request.csr).map_err(|error| context.refuse_invalid("bad_csr", &error))?;
-        context.commit(Command::RedeemToken { hash, cluster: cluster.clone(), key: csr.key_hash() }).await?;
+        let csr =
+            verify_csr(&request.csr).map_err(|error| context.refuse_invalid("bad_csr", &error))?;
+        context
+            .commit(Command::RedeemToken {
+                hash,
+                cluster: cluster.clone(),
+                key: csr.key_hash(),
+            })
+            .await?;
         Ok(csr)
     };
     let csr = within(context, &context.joins.redeeming, owner, redeem).await?;
@@ -69,7 +89,13 @@ async fn within<O: Ord + Clone, T>(
     owner: O,
     work: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Status> {
-    let busy = || context.refuse(Code::ResourceExhausted, "busy", "too many joins at the same time");
+    let busy = || {
+        context.refuse(
+            Code::ResourceExhausted,
+            "busy",
+            "too many joins at the same time",
+        )
+    };
     let slot = limit.admit(owner).ok_or_else(busy)?;
     let _working = slot.activity().begin();
     tokio::select! {
@@ -79,7 +105,9 @@ async fn within<O: Ord + Clone, T>(
 }
 
 fn cluster_of(context: &Context, hash: TokenHash) -> Option<ClusterId> {
-    context.node.read(|state, _| state.token(&hash).map(|token| token.cluster.clone()))
+    context
+        .node
+        .read(|state, _| state.token(&hash).map(|token| token.cluster.clone()))
 }
 
 /// Returns the cluster of the token.

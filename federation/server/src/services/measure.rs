@@ -12,15 +12,24 @@ pub(super) async fn measure(
     cluster: &ClusterId,
     request: wire::MeasureRequest,
 ) -> Result<wire::MeasureResponse, Status> {
-    let instance: InstanceId =
-        request.instance.parse().map_err(|error| context.refuse_invalid("invalid", &error))?;
+    let instance: InstanceId = request
+        .instance
+        .parse()
+        .map_err(|error| context.refuse_invalid("invalid", &error))?;
     context.check_owner(cluster, &instance)?;
     let measurements = request
         .measurements
         .ok_or_else(|| context.refuse(Code::InvalidArgument, "invalid", "measurements: missing"))?;
-    let measurements =
-        Measurements::try_from(measurements).map_err(|error| context.refuse_invalid("invalid", &error))?;
-    context.health.live.record(cluster, measurements, context.node.now());
-    let rooms = context.health.rooms.of(cluster, &context.node, &context.health.live).await;
+    let measurements = Measurements::try_from(measurements)
+        .map_err(|error| context.refuse_invalid("invalid", &error))?;
+    context
+        .health
+        .live
+        .record(cluster, measurements, context.node.now());
+    let rooms = context
+        .health
+        .rooms
+        .of(cluster, &context.node, &context.health.live)
+        .await;
     Ok(wire::MeasureResponse { rooms })
 }

@@ -15,8 +15,16 @@ use super::Context;
 
 type MembersResult = Result<Response<wire::MembersChanged>, Status>;
 
-pub(super) async fn add(context: &Context, operator: &str, request: wire::AddMemberRequest) -> MembersResult {
-    let wire::AddMemberRequest { id, api_address: api, raft_address: raft } = request;
+pub(super) async fn add(
+    context: &Context,
+    operator: &str,
+    request: wire::AddMemberRequest,
+) -> MembersResult {
+    let wire::AddMemberRequest {
+        id,
+        api_address: api,
+        raft_address: raft,
+    } = request;
     for (key, address) in [("api_address", &api), ("raft_address", &raft)] {
         if !is_host_port(address) {
             let message = format!("{key} is not host:port");
@@ -24,8 +32,17 @@ pub(super) async fn add(context: &Context, operator: &str, request: wire::AddMem
         }
     }
     tracing::info!(operator, server = id, api, raft, "adding a member");
-    let outcome = context.node.add_learner(ServerId(id), Member { api, raft }).await;
-    record_change(context, operator, &outcome, Operation::MemberAdded(ServerId(id))).await;
+    let outcome = context
+        .node
+        .add_learner(ServerId(id), Member { api, raft })
+        .await;
+    record_change(
+        context,
+        operator,
+        &outcome,
+        Operation::MemberAdded(ServerId(id)),
+    )
+    .await;
     to_response(context, outcome)
 }
 
@@ -51,7 +68,13 @@ pub(super) async fn remove(
 ) -> MembersResult {
     tracing::info!(operator, server = request.id, "removing a member");
     let outcome = context.node.remove(ServerId(request.id)).await;
-    record_change(context, operator, &outcome, Operation::MemberRemoved(ServerId(request.id))).await;
+    record_change(
+        context,
+        operator,
+        &outcome,
+        Operation::MemberRemoved(ServerId(request.id)),
+    )
+    .await;
     to_response(context, outcome)
 }
 
@@ -61,9 +84,18 @@ pub(super) async fn transfer(
     request: &wire::TransferLeadershipRequest,
 ) -> MembersResult {
     tracing::info!(operator, to = request.to, "transferring leadership");
-    let outcome = context.node.transfer_leadership(request.to.map(ServerId)).await;
+    let outcome = context
+        .node
+        .transfer_leadership(request.to.map(ServerId))
+        .await;
     if let Ok(MembershipChange { leader, .. }) = outcome {
-        record_change(context, operator, &outcome, Operation::LeadershipTransferred(leader)).await;
+        record_change(
+            context,
+            operator,
+            &outcome,
+            Operation::LeadershipTransferred(leader),
+        )
+        .await;
     }
     to_response(context, outcome)
 }
@@ -79,16 +111,24 @@ async fn record_change(
         return;
     }
     let by = Operator::from_certificate(operator);
-    if let Err(error) = context.node.propose(vec![Command::RecordOperation { by, operation }]).await {
+    if let Err(error) = context
+        .node
+        .propose(vec![Command::RecordOperation { by, operation }])
+        .await
+    {
         tracing::error!(operator, error = %chain(&error), "a change of the membership is missing in the audit log");
     }
 }
 
-fn to_response(context: &Context, outcome: Result<MembershipChange, MembershipError>) -> MembersResult {
+fn to_response(
+    context: &Context,
+    outcome: Result<MembershipChange, MembershipError>,
+) -> MembersResult {
     match outcome {
-        Ok(MembershipChange { changed, leader }) => {
-            Ok(Response::new(wire::MembersChanged { changed, leader_id: leader.0 }))
-        }
+        Ok(MembershipChange { changed, leader }) => Ok(Response::new(wire::MembersChanged {
+            changed,
+            leader_id: leader.0,
+        })),
         Err(error) => Err(context.refuse(status_code(&error), error.reason(), error.to_string())),
     }
 }

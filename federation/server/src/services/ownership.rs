@@ -32,7 +32,15 @@ impl RefusedAgents {
     /// Records an agent that is refused, or that runs twice.
     pub(super) fn record(&self, cluster: &ClusterId, instance: &InstanceId, copied: bool) {
         let (name, instance) = (cluster.to_string(), instance.to_string());
-        self.insert(cluster, RefusedAgent { cluster: name, instance, copied, trust_domain: None });
+        self.insert(
+            cluster,
+            RefusedAgent {
+                cluster: name,
+                instance,
+                copied,
+                trust_domain: None,
+            },
+        );
     }
 
     /// Records an agent whose trust domain is not assigned to its cluster.
@@ -43,7 +51,12 @@ impl RefusedAgents {
         domain: &TrustDomain,
     ) -> Problem {
         let (instance, trust_domain) = (instance.to_string(), Some(domain.to_string()));
-        let agent = RefusedAgent { cluster: cluster.to_string(), instance, copied: false, trust_domain };
+        let agent = RefusedAgent {
+            cluster: cluster.to_string(),
+            instance,
+            copied: false,
+            trust_domain,
+        };
         self.insert(cluster, agent.clone());
         Problem::AgentRefused(agent)
     }
@@ -58,17 +71,34 @@ impl Context {
     /// The agents that were refused recently, except for trust domains that an operator has assigned since.
     pub(crate) fn recently_refused_agents(&self) -> BTreeSet<RefusedAgent> {
         let is_allowed_now = |agent: &RefusedAgent| {
-            let domain = agent.trust_domain.as_ref().and_then(|domain| domain.parse().ok());
-            let (Ok(cluster), Some(domain)) = (agent.cluster.parse(), domain) else { return false };
-            self.node.read(|state, _| state.allows_trust_domain(&cluster, self.trust.clusterset(), &domain))
+            let domain = agent
+                .trust_domain
+                .as_ref()
+                .and_then(|domain| domain.parse().ok());
+            let (Ok(cluster), Some(domain)) = (agent.cluster.parse(), domain) else {
+                return false;
+            };
+            self.node.read(|state, _| {
+                state.allows_trust_domain(&cluster, self.trust.clusterset(), &domain)
+            })
         };
-        self.refused_agents.recent().into_iter().filter(|agent| !is_allowed_now(agent)).collect()
+        self.refused_agents
+            .recent()
+            .into_iter()
+            .filter(|agent| !is_allowed_now(agent))
+            .collect()
     }
 
     /// Refuses an agent if another one has registered the cluster.
-    pub(super) fn check_owner(&self, cluster: &ClusterId, instance: &InstanceId) -> Result<(), Status> {
+    pub(super) fn check_owner(
+        &self,
+        cluster: &ClusterId,
+        instance: &InstanceId,
+    ) -> Result<(), Status> {
         let is_owner = |state: &federation_model::State| {
-            state.session(cluster).is_none_or(|session| &session.instance == instance)
+            state
+                .session(cluster)
+                .is_none_or(|session| &session.instance == instance)
         };
         if self.node.read(|state, _| is_owner(state)) {
             return Ok(());

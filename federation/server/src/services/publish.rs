@@ -18,7 +18,9 @@ use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::publish_response::Message as Response;
 use federation_api::federation::subject::Subject;
-use federation_model::command::{ENDPOINT_LISTS_COMMAND_SET, GEO_FAILOVER_COMMAND_SET, Registration};
+use federation_model::command::{
+    ENDPOINT_LISTS_COMMAND_SET, GEO_FAILOVER_COMMAND_SET, Registration,
+};
 use federation_model::state::Outcome;
 use federation_model::{ClusterId, Command, Rejection, Revision, ServiceId, State, StreamId};
 use futures::{FutureExt, stream};
@@ -125,12 +127,19 @@ impl Publish {
                 return Ok(Some(response));
             }
             if self.has_dropped_lists && self.stores_lists() {
-                return Err(Status::unavailable("all servers store endpoint lists now; publish again"));
+                return Err(Status::unavailable(
+                    "all servers store endpoint lists now; publish again",
+                ));
             }
             if self.has_dropped_capacities && self.command_set() >= GEO_FAILOVER_COMMAND_SET {
-                return Err(Status::unavailable("all servers store capacities now; publish again"));
+                return Err(Status::unavailable(
+                    "all servers store capacities now; publish again",
+                ));
             }
-            if self.awaited_command_set.is_some_and(|awaited| self.command_set() >= awaited) {
+            if self
+                .awaited_command_set
+                .is_some_and(|awaited| self.command_set() >= awaited)
+            {
                 return Err(Status::unavailable(
                     "all servers store more of the registration now; publish again",
                 ));
@@ -146,7 +155,9 @@ impl Publish {
                     }
                 },
             };
-            let Some(first) = received.inspect_err(|status| self.context.count_stream_error(status))? else {
+            let Some(first) =
+                received.inspect_err(|status| self.context.count_stream_error(status))?
+            else {
                 return Ok(None);
             };
             // Over the rate limit the stream is not read, so flow control stops the agent.
@@ -172,12 +183,22 @@ impl Publish {
     /// agent closes its old stream, and a dead connection ends earlier.
     fn report_copied_agent(&mut self) {
         let Some(session) = &self.session else { return };
-        let is_present =
-            |state: &State| state.session(&self.cluster).is_none_or(|present| present.stream == self.stream);
+        let is_present = |state: &State| {
+            state
+                .session(&self.cluster)
+                .is_none_or(|present| present.stream == self.stream)
+        };
         if self.context.node.read(|state, _| is_present(state)) {
             self.superseded_at = None;
-        } else if self.superseded_at.get_or_insert_with(Instant::now).elapsed() >= SUPERSEDED_GRACE {
-            self.context.refused_agents.record(&self.cluster, &session.instance, true);
+        } else if self
+            .superseded_at
+            .get_or_insert_with(Instant::now)
+            .elapsed()
+            >= SUPERSEDED_GRACE
+        {
+            self.context
+                .refused_agents
+                .record(&self.cluster, &session.instance, true);
         }
     }
 
@@ -190,7 +211,9 @@ impl Publish {
         while let Some(message) = next.take() {
             bytes = bytes.saturating_add(message.encoded_len());
             match self.parse(message)? {
-                action @ (Action::Hello { .. } | Action::Offer(_) | Action::Sync) => last = Some(action),
+                action @ (Action::Hello { .. } | Action::Offer(_) | Action::Sync) => {
+                    last = Some(action)
+                }
                 action => actions.push(action),
             }
             if last.is_none() && actions.len() < MAX_BATCH && bytes <= MAX_BATCH_BYTES {
@@ -204,7 +227,9 @@ impl Publish {
         }
         self.commit(actions).await?;
         match last {
-            Some(Action::Hello { item, registration }) => self.open_session(item, registration).await,
+            Some(Action::Hello { item, registration }) => {
+                self.open_session(item, registration).await
+            }
             Some(Action::Offer(offer)) => self.compare_offer(&offer).await,
             Some(Action::Sync) => self.remove_unlisted().await,
             _ => Ok(()),
@@ -217,7 +242,11 @@ impl Publish {
             return Err(context.refuse(Code::InvalidArgument, "invalid", "the message is empty"));
         };
         if let Request::Hello(hello) = message {
-            return Ok(request::hello(&self.cluster, context.trust.clusterset(), hello));
+            return Ok(request::hello(
+                &self.cluster,
+                context.trust.clusterset(),
+                hello,
+            ));
         }
         let Some(session) = &self.session else {
             let message = "send a hello first, and wait until it is accepted";
@@ -234,10 +263,16 @@ impl Publish {
             }
             Request::Offer(offer) => Action::Offer(offer),
             Request::Put(put) => self.admit_export(request::put(session, put)),
-            Request::Patch(patch) => self.admit_export(request::patch(session, patch, &self.versions)),
+            Request::Patch(patch) => {
+                self.admit_export(request::patch(session, patch, &self.versions))
+            }
             Request::Remove(remove) => {
                 let action = request::remove(session, remove);
-                if let Action::Command { command: Command::RemoveExport { service, .. }, .. } = &action {
+                if let Action::Command {
+                    command: Command::RemoveExport { service, .. },
+                    ..
+                } = &action
+                {
                     self.listed.remove(service);
                 }
                 self.check_limits(action)
@@ -255,63 +290,108 @@ impl Publish {
             self.has_dropped_capacities |= action.drop_capacity();
         }
         let action = self.check_limits(action);
-        self.listed.extend(action.service().filter(|service| self.usage.contains(service)));
+        self.listed.extend(
+            action
+                .service()
+                .filter(|service| self.usage.contains(service)),
+        );
         action
     }
 
     /// Turns a change that would exceed a limit into a refusal. An export that fits without its endpoint list loses the list instead.
     fn check_limits(&mut self, mut action: Action) -> Action {
-        let Some(change) = action.command().and_then(usage_change) else { return action };
+        let Some(change) = action.command().and_then(usage_change) else {
+            return action;
+        };
         let new = matches!(&change, Change::Put(service, _) if !self.usage.contains(service));
-        let memory = if new { self.context.memory.admit() } else { Ok(()) };
+        let memory = if new {
+            self.context.memory.admit()
+        } else {
+            Ok(())
+        };
         let admitted = memory.and_then(|()| self.usage.propose(&change));
         if admitted.is_err() && action.drop_endpoint_list() {
             return self.check_limits(action);
         }
         match (admitted, action) {
-            (Ok(()), Action::Command { item, command, .. }) => {
-                Action::Command { item, patch: self.versions.record(&command).map(Box::new), command }
-            }
-            (Err(exceeded), Action::Command { item, .. }) => {
-                Action::Refused { item, refusal: exceeded.into() }
-            }
+            (Ok(()), Action::Command { item, command, .. }) => Action::Command {
+                item,
+                patch: self.versions.record(&command).map(Box::new),
+                command,
+            },
+            (Err(exceeded), Action::Command { item, .. }) => Action::Refused {
+                item,
+                refusal: exceeded.into(),
+            },
             (_, action) => action,
         }
     }
 
     /// Opens a session, or updates the registration of the open session.
-    async fn open_session(&mut self, item: Item, mut registration: Registration) -> Result<(), Status> {
+    async fn open_session(
+        &mut self,
+        item: Item,
+        mut registration: Registration,
+    ) -> Result<(), Status> {
         self.awaited_command_set = registration.restrict_to(self.command_set());
         let (context, cluster) = (&self.context, &self.cluster);
         let opened = self.session.as_ref().map(|session| session.number);
-        let mut session =
-            opened.unwrap_or_else(|| context.node.read(|state, _| state.session_number(cluster)).next());
+        let mut session = opened.unwrap_or_else(|| {
+            context
+                .node
+                .read(|state, _| state.session_number(cluster))
+                .next()
+        });
         for _ in 0..MAX_SESSION_ATTEMPTS {
-            let (stream, hello, registration) = (self.stream, self.hello_count, registration.clone());
+            let (stream, hello, registration) =
+                (self.stream, self.hello_count, registration.clone());
             let instance = registration.instance.clone();
             context.check_owner(cluster, &instance)?;
             if let Err((reason, message)) = context.check_trust_domain(&registration) {
-                self.respond_refused(item, Refusal { reason, message, exceeded: None });
+                self.respond_refused(
+                    item,
+                    Refusal {
+                        reason,
+                        message,
+                        exceeded: None,
+                    },
+                );
                 return Ok(());
             }
-            let command = Command::OpenSession { session, stream, registration_seq: hello, registration };
+            let command = Command::OpenSession {
+                session,
+                stream,
+                registration_seq: hello,
+                registration,
+            };
             context.metrics.commands.inc();
             let committed = context.node.propose(vec![command]).await;
             let committed = committed.map_err(|error| context.refuse_uncommitted(&error))?;
             match committed.outcomes.into_iter().next().unwrap_or(Ok(())) {
                 // Another stream was faster, or this server has not applied the present session yet.
                 Err(Rejection::Fenced { present, .. }) if opened.is_none() => {
-                    context.node.wait_applied(committed.revision, CATCH_UP_TIMEOUT).await;
+                    context
+                        .node
+                        .wait_applied(committed.revision, CATCH_UP_TIMEOUT)
+                        .await;
                     session = present.next();
                 }
                 outcome => {
                     if outcome.is_ok() {
                         self.committed = committed.revision;
                         self.hello_count += 1;
-                        self.session = Some(Session { cluster: cluster.clone(), instance, number: session });
+                        self.session = Some(Session {
+                            cluster: cluster.clone(),
+                            instance,
+                            number: session,
+                        });
                     }
                     self.respond(item, outcome)?;
-                    return if opened.is_none() { self.load_usage().await } else { Ok(()) };
+                    return if opened.is_none() {
+                        self.load_usage().await
+                    } else {
+                        Ok(())
+                    };
                 }
             }
         }
@@ -325,16 +405,23 @@ impl Publish {
         let cluster = &self.cluster;
         let exports: Vec<_> = self.context.node.read(|state, _| {
             let own = state.exports().filter(|export| &export.cluster == cluster);
-            own.filter_map(|export| state.export(&export.service, cluster).cloned()).collect()
+            own.filter_map(|export| state.export(&export.service, cluster).cloned())
+                .collect()
         });
-        let sizes = exports.iter().map(|export| (export.service.clone(), ExportSize::of(export)));
+        let sizes = exports
+            .iter()
+            .map(|export| (export.service.clone(), ExportSize::of(export)));
         self.usage = ExportUsage::open(self.context.limits, sizes);
         self.versions = Versions::new(exports);
         Ok(())
     }
 
     async fn commit(&mut self, actions: Vec<Action>) -> Result<(), Status> {
-        let commands: Vec<Command> = actions.iter().filter_map(Action::proposal).cloned().collect();
+        let commands: Vec<Command> = actions
+            .iter()
+            .filter_map(Action::proposal)
+            .cloned()
+            .collect();
         let mut outcomes = Vec::new();
         if !commands.is_empty() {
             self.context.metrics.commands.inc_by(commands.len() as u64);
@@ -347,8 +434,11 @@ impl Publish {
         for (rejected, _) in commands.clone().filter(|(_, outcome)| outcome.is_err()) {
             self.versions.forget(rejected);
         }
-        self.usage
-            .settle(commands.filter(|(_, outcome)| outcome.is_ok()).filter_map(|(c, _)| usage_change(c)));
+        self.usage.settle(
+            commands
+                .filter(|(_, outcome)| outcome.is_ok())
+                .filter_map(|(c, _)| usage_change(c)),
+        );
         let mut outcomes = outcomes.into_iter();
         for action in actions {
             match action {
@@ -366,7 +456,10 @@ impl Publish {
     fn respond(&mut self, item: Item, outcome: Outcome) -> Result<(), Status> {
         match outcome {
             Ok(()) => {
-                let Item { subject, generation } = item;
+                let Item {
+                    subject,
+                    generation,
+                } = item;
                 let features = match &subject {
                     Subject::Hello(_) if self.stores_lists() => {
                         vec![wire::Feature::Offer.into(), wire::Feature::Patch.into()]
@@ -374,11 +467,19 @@ impl Publish {
                     Subject::Hello(_) => vec![wire::Feature::Offer.into()],
                     _ => Vec::new(),
                 };
-                let subject = Some(wire::Subject { subject: Some(subject) });
+                let subject = Some(wire::Subject {
+                    subject: Some(subject),
+                });
                 let revision = self.committed.0;
-                let committed = wire::Committed { subject, generation, revision, features };
-                self.responses
-                    .push_back(wire::PublishResponse { message: Some(Response::Committed(committed)) });
+                let committed = wire::Committed {
+                    subject,
+                    generation,
+                    revision,
+                    features,
+                };
+                self.responses.push_back(wire::PublishResponse {
+                    message: Some(Response::Committed(committed)),
+                });
                 Ok(())
             }
             // The session or the cluster is no longer valid, so every later change would fail too.
@@ -395,19 +496,43 @@ impl Publish {
     }
 
     fn respond_refused(&mut self, item: Item, refusal: Refusal) {
-        let Refusal { reason, message, exceeded } = refusal;
+        let Refusal {
+            reason,
+            message,
+            exceeded,
+        } = refusal;
         self.context.metrics.count_refusal(reason);
-        let Item { subject, generation } = item;
-        let subject = Some(wire::Subject { subject: Some(subject) });
-        let (limit, present) = exceeded.map(|exceeded| (exceeded.limit, exceeded.present)).unzip();
-        let refused =
-            wire::Refused { subject, generation, reason: reason.to_owned(), message, limit, present };
-        self.responses.push_back(wire::PublishResponse { message: Some(Response::Refused(refused)) });
+        let Item {
+            subject,
+            generation,
+        } = item;
+        let subject = Some(wire::Subject {
+            subject: Some(subject),
+        });
+        let (limit, present) = exceeded
+            .map(|exceeded| (exceeded.limit, exceeded.present))
+            .unzip();
+        let refused = wire::Refused {
+            subject,
+            generation,
+            reason: reason.to_owned(),
+            message,
+            limit,
+            present,
+        };
+        self.responses.push_back(wire::PublishResponse {
+            message: Some(Response::Refused(refused)),
+        });
     }
 
     /// Waits until this server has applied what the stream committed.
     async fn catch_up(&self) -> Result<(), Status> {
-        if self.context.node.wait_applied(self.committed, CATCH_UP_TIMEOUT).await {
+        if self
+            .context
+            .node
+            .wait_applied(self.committed, CATCH_UP_TIMEOUT)
+            .await
+        {
             return Ok(());
         }
         Err(self.context.refuse(
@@ -420,36 +545,64 @@ impl Publish {
     /// Answers which offered exports the catalog already holds. All offered exports count as listed.
     async fn compare_offer(&mut self, offer: &wire::Offer) -> Result<(), Status> {
         self.catch_up().await?;
-        let service = |offered: &wire::OfferedExport| ServiceId::try_from(offered.service.clone()?).ok();
+        let service =
+            |offered: &wire::OfferedExport| ServiceId::try_from(offered.service.clone()?).ok();
         let services: Vec<Option<ServiceId>> = offer.exports.iter().map(service).collect();
-        let entries =
-            self.context.node.read(|state, _| CatalogEntries::lookup(state, &self.cluster, &services));
-        self.listed.extend(services.into_iter().flatten().filter(|service| self.usage.contains(service)));
+        let entries = self
+            .context
+            .node
+            .read(|state, _| CatalogEntries::lookup(state, &self.cluster, &services));
+        self.listed.extend(
+            services
+                .into_iter()
+                .flatten()
+                .filter(|service| self.usage.contains(service)),
+        );
         let compared = entries.compare(offer);
-        self.responses.push_back(wire::PublishResponse { message: Some(Response::Compared(compared)) });
+        self.responses.push_back(wire::PublishResponse {
+            message: Some(Response::Compared(compared)),
+        });
         Ok(())
     }
 
     /// Removes the exports of this cluster that the agent did not list.
     async fn remove_unlisted(&mut self) -> Result<(), Status> {
-        let Some(session) = &self.session else { return Ok(()) };
+        let Some(session) = &self.session else {
+            return Ok(());
+        };
         self.catch_up().await?;
         let (cluster, listed) = (&self.cluster, &self.listed);
-        let unlisted: Vec<&ServiceId> =
-            self.usage.services().filter(|service| !listed.contains(*service)).collect();
+        let unlisted: Vec<&ServiceId> = self
+            .usage
+            .services()
+            .filter(|service| !listed.contains(*service))
+            .collect();
         let removals: Vec<Command> = self.context.node.read(|state, _| {
-            let exports = unlisted.into_iter().filter_map(|service| state.export(service, cluster));
-            exports.map(|export| session.remove_export(export.service.clone(), export.generation)).collect()
+            let exports = unlisted
+                .into_iter()
+                .filter_map(|service| state.export(service, cluster));
+            exports
+                .map(|export| session.remove_export(export.service.clone(), export.generation))
+                .collect()
         });
-        let item = Item { subject: Subject::SyncPoint(wire::SyncPoint {}), generation: 0 };
+        let item = Item {
+            subject: Subject::SyncPoint(wire::SyncPoint {}),
+            generation: 0,
+        };
         let mut outcome = Ok(());
         for commands in removals.chunks(MAX_REMOVALS) {
             let committed = self.context.node.propose(commands.to_vec()).await;
             let committed = committed.map_err(|error| self.context.refuse_uncommitted(&error))?;
             self.committed = committed.revision;
-            commands.iter().for_each(|removal| self.versions.forget(removal));
-            let applied = commands.iter().zip(&committed.outcomes).filter(|(_, outcome)| outcome.is_ok());
-            self.usage.settle(applied.filter_map(|(command, _)| usage_change(command)));
+            commands
+                .iter()
+                .for_each(|removal| self.versions.forget(removal));
+            let applied = commands
+                .iter()
+                .zip(&committed.outcomes)
+                .filter(|(_, outcome)| outcome.is_ok());
+            self.usage
+                .settle(applied.filter_map(|(command, _)| usage_change(command)));
             let all: Outcome = committed.outcomes.into_iter().collect();
             outcome = outcome.and(all);
         }

@@ -2,7 +2,9 @@
 
 use federation_api::federation as wire;
 use federation_kit::exit::chain;
-use federation_model::{Bundle, Command, EndpointProfile, Operator, Relationship, SpiffeId, TrustDomain};
+use federation_model::{
+    Bundle, Command, EndpointProfile, Operator, Relationship, SpiffeId, TrustDomain,
+};
 use federation_trust::BundleSet;
 use tonic::{Code, Status};
 
@@ -26,7 +28,9 @@ pub(super) fn list(context: &Context) -> wire::RelationshipsResponse {
             problem: status.problem.unwrap_or_default(),
         }
     };
-    wire::RelationshipsResponse { relationships: relationships.into_iter().map(to_wire).collect() }
+    wire::RelationshipsResponse {
+        relationships: relationships.into_iter().map(to_wire).collect(),
+    }
 }
 
 pub(super) async fn federate(
@@ -34,31 +38,41 @@ pub(super) async fn federate(
     operator: &str,
     request: wire::FederateRequest,
 ) -> TrustResult {
-    let trust_domain: TrustDomain =
-        request.trust_domain.parse().map_err(|error| context.refuse_invalid("bad_trust_domain", &error))?;
+    let trust_domain: TrustDomain = request
+        .trust_domain
+        .parse()
+        .map_err(|error| context.refuse_invalid("bad_trust_domain", &error))?;
     if &trust_domain == context.trust.clusterset() {
         let message = format!("{trust_domain} is this clusterset's own trust domain");
         return Err(context.refuse(Code::InvalidArgument, "own_trust_domain", message));
     }
-    let endpoint =
-        request.endpoint_url.parse().map_err(|error| context.refuse_invalid("bad_endpoint", &error))?;
-    let bootstrap =
-        request.bundle.map(|bundle| validated_bundle(context, &trust_domain, bundle)).transpose()?;
+    let endpoint = request
+        .endpoint_url
+        .parse()
+        .map_err(|error| context.refuse_invalid("bad_endpoint", &error))?;
+    let bootstrap = request
+        .bundle
+        .map(|bundle| validated_bundle(context, &trust_domain, bundle))
+        .transpose()?;
     let profile = if request.endpoint_spiffe_id.is_empty() {
         EndpointProfile::HttpsWeb
     } else {
         let id = request.endpoint_spiffe_id.parse();
-        let endpoint_id: SpiffeId = id.map_err(|error| context.refuse_invalid("bad_spiffe_id", &error))?;
+        let endpoint_id: SpiffeId =
+            id.map_err(|error| context.refuse_invalid("bad_spiffe_id", &error))?;
         let endpoint_domain = endpoint_id.trust_domain();
-        let bundle_given = bootstrap.as_ref().is_some_and(|bundle| &bundle.trust_domain == endpoint_domain);
+        let bundle_given = bootstrap
+            .as_ref()
+            .is_some_and(|bundle| &bundle.trust_domain == endpoint_domain);
         if !bundle_given && known_bundle(&context.node, &context.trust, endpoint_domain).is_none() {
             let next_step = if endpoint_domain == &trust_domain {
                 "provide its present bundle".to_owned()
             } else {
                 format!("federate with {endpoint_domain} first")
             };
-            let message =
-                format!("the endpoint is verified with the bundle of {endpoint_domain}: {next_step}");
+            let message = format!(
+                "the endpoint is verified with the bundle of {endpoint_domain}: {next_step}"
+            );
             return Err(context.refuse(Code::FailedPrecondition, "no_bundle", message));
         }
         EndpointProfile::HttpsSpiffe { endpoint_id }
@@ -67,7 +81,16 @@ pub(super) async fn federate(
     let (url, profile) = (&relationship.endpoint, relationship.profile.name());
     tracing::info!(operator, %trust_domain, %url, profile, "adding a federation relationship");
     let by = Operator::from_certificate(operator);
-    commit(context, Command::Federate { trust_domain, relationship, bootstrap, by }).await
+    commit(
+        context,
+        Command::Federate {
+            trust_domain,
+            relationship,
+            bootstrap,
+            by,
+        },
+    )
+    .await
 }
 
 pub(super) async fn end(
@@ -75,16 +98,24 @@ pub(super) async fn end(
     operator: &str,
     request: &wire::EndRelationshipRequest,
 ) -> TrustResult {
-    let trust_domain: TrustDomain =
-        request.trust_domain.parse().map_err(|error| context.refuse_invalid("bad_trust_domain", &error))?;
+    let trust_domain: TrustDomain = request
+        .trust_domain
+        .parse()
+        .map_err(|error| context.refuse_invalid("bad_trust_domain", &error))?;
     tracing::info!(operator, %trust_domain, "ending a federation relationship");
     let by = Operator::from_certificate(operator);
     commit(context, Command::EndRelationship { trust_domain, by }).await
 }
 
 /// Checks that a bundle is of `domain` and that all its certificates are usable.
-fn validated_bundle(context: &Context, domain: &TrustDomain, bundle: wire::Bundle) -> Result<Bundle, Status> {
-    let bundle: Bundle = bundle.try_into().map_err(|error| context.refuse_invalid("bad_bundle", &error))?;
+fn validated_bundle(
+    context: &Context,
+    domain: &TrustDomain,
+    bundle: wire::Bundle,
+) -> Result<Bundle, Status> {
+    let bundle: Bundle = bundle
+        .try_into()
+        .map_err(|error| context.refuse_invalid("bad_bundle", &error))?;
     if &bundle.trust_domain != domain {
         let message = format!("the bundle is of {}, not of {domain}", bundle.trust_domain);
         return Err(context.refuse(Code::InvalidArgument, "bad_bundle", message));

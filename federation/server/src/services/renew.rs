@@ -12,7 +12,8 @@ pub(super) fn renew(
     cluster: &ClusterId,
     request: &wire::RenewRequest,
 ) -> Result<wire::RenewResponse, Status> {
-    let csr = verify_csr(&request.csr).map_err(|error| context.refuse_invalid("bad_csr", &error))?;
+    let csr =
+        verify_csr(&request.csr).map_err(|error| context.refuse_invalid("bad_csr", &error))?;
     Ok(wire::RenewResponse {
         chain: context.issue_agent_certificate(cluster, &csr)?,
         bundle: Some(context.trust.bundle().into()),

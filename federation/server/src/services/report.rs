@@ -37,11 +37,18 @@ impl AgentStatuses {
     /// The last report of `cluster`.
     #[must_use]
     pub fn of(&self, cluster: &ClusterId) -> Option<AgentStatus> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner).get(cluster).cloned()
+        self.last
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(cluster)
+            .cloned()
     }
 
     fn set(&self, cluster: &ClusterId, status: AgentStatus) {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner).insert(cluster.clone(), status);
+        self.last
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(cluster.clone(), status);
     }
 }
 
@@ -60,7 +67,13 @@ pub(super) fn report(
     requests: Streaming<wire::ReportRequest>,
 ) -> ResponseStream<wire::ReportResponse> {
     let _connected = context.health.live.connect(&cluster);
-    let report = Report { context, cluster, requests, _slot: slot, _connected };
+    let report = Report {
+        context,
+        cluster,
+        requests,
+        _slot: slot,
+        _connected,
+    };
     Box::pin(stream::unfold(Some(report), |report| async {
         let mut report = report?;
         match report.next().await {
@@ -78,48 +91,88 @@ impl Report {
             received = self.requests.message() => received.inspect_err(|status| context.count_stream_error(status))?,
             () = context.drain.wait() => return Err(stopping()),
         };
-        let Some(request) = request else { return Ok(None) };
+        let Some(request) = request else {
+            return Ok(None);
+        };
         context.report_rates.wait(&self.cluster).await;
-        let instance: InstanceId =
-            request.instance.parse().map_err(|error| context.refuse_invalid("invalid", &error))?;
+        let instance: InstanceId = request
+            .instance
+            .parse()
+            .map_err(|error| context.refuse_invalid("invalid", &error))?;
         if request.version.len() > MAX_VERSION_BYTES {
-            return Err(context.refuse(Code::InvalidArgument, "invalid", "the version is too long"));
+            return Err(context.refuse(
+                Code::InvalidArgument,
+                "invalid",
+                "the version is too long",
+            ));
         }
         let inputs = request.outlook.map(FailoverInputs::try_from).transpose();
         let inputs = inputs.map_err(|error| context.refuse_invalid("invalid", &error))?;
-        let status = AgentStatus { applied_revision: request.applied_revision, version: request.version };
+        let status = AgentStatus {
+            applied_revision: request.applied_revision,
+            version: request.version,
+        };
 
         let (cluster, applied) = (self.cluster.clone(), Revision(request.trusted_revision));
-        let mut commands = vec![Command::RenewLease { cluster: cluster.clone(), instance: instance.clone() }];
+        let mut commands = vec![Command::RenewLease {
+            cluster: cluster.clone(),
+            instance: instance.clone(),
+        }];
         // Sent only when a rotation waits for it: leases are renewed every few seconds, rotations are rare.
-        if context.node.read(|state, _| state.awaits_confirmation(&cluster, applied)) {
+        if context
+            .node
+            .read(|state, _| state.awaits_confirmation(&cluster, applied))
+        {
             let (cluster, instance) = (cluster.clone(), instance.clone());
-            commands.push(Command::ConfirmTrust { cluster, instance, applied });
+            commands.push(Command::ConfirmTrust {
+                cluster,
+                instance,
+                applied,
+            });
         }
         let is_unchanged = |reported: &FailoverInputs| {
-            context.node.read(|state, _| match state.failover_inputs().get(&cluster) {
-                Some(known) => **known == *reported,
-                None => *reported == FailoverInputs::default(),
-            })
+            context
+                .node
+                .read(|state, _| match state.failover_inputs().get(&cluster) {
+                    Some(known) => **known == *reported,
+                    None => *reported == FailoverInputs::default(),
+                })
         };
         if let Some(inputs) = inputs.filter(|reported| !is_unchanged(reported)) {
-            commands.push(Command::PutFailoverInputs { cluster, instance, inputs: Arc::new(inputs) });
+            commands.push(Command::PutFailoverInputs {
+                cluster,
+                instance,
+                inputs: Arc::new(inputs),
+            });
         }
         let revision = context.commit_all(commands).await?;
         context.reports.set(&self.cluster, status);
         let lease_end_millis = self.lease_end(revision).await;
-        let authorities = context.trust.bundles().load().ca_ids(context.trust.clusterset());
+        let authorities = context
+            .trust
+            .bundles()
+            .load()
+            .ca_ids(context.trust.clusterset());
         let authorities = authorities.iter().map(|ca| ca.0.to_vec()).collect();
         let servers = context.agent_addresses().unwrap_or_default();
-        Ok(Some(wire::ReportResponse { lease_until_unix_millis: lease_end_millis, authorities, servers }))
+        Ok(Some(wire::ReportResponse {
+            lease_until_unix_millis: lease_end_millis,
+            authorities,
+            servers,
+        }))
     }
 
     /// The end of the lease in this server's applied state. If this server lags, the earlier end is the safe answer.
     async fn lease_end(&self, revision: Revision) -> u64 {
-        self.context.node.wait_applied(revision, CATCH_UP_TIMEOUT).await;
-        self.context.node.read(|state, _| match state.cluster(&self.cluster).map(|c| &c.lease) {
-            Some(Lease::Held { until, .. }) => until.0,
-            _ => 0,
-        })
+        self.context
+            .node
+            .wait_applied(revision, CATCH_UP_TIMEOUT)
+            .await;
+        self.context.node.read(
+            |state, _| match state.cluster(&self.cluster).map(|c| &c.lease) {
+                Some(Lease::Held { until, .. }) => until.0,
+                _ => 0,
+            },
+        )
     }
 }

@@ -14,7 +14,10 @@ pub(super) fn list(context: &Context) -> wire::ListTokensResponse {
         valid.map(describe).collect()
     });
     tokens.sort_by_key(|token| token.expires_unix_millis);
-    wire::ListTokensResponse { tokens, leader_unix_millis: now.0 }
+    wire::ListTokensResponse {
+        tokens,
+        leader_unix_millis: now.0,
+    }
 }
 
 fn describe(token: &JoinToken) -> wire::JoinToken {
@@ -23,13 +26,23 @@ fn describe(token: &JoinToken) -> wire::JoinToken {
         cluster: token.cluster.to_string(),
         expires_unix_millis: token.expires.0,
         used: token.used_by.is_some(),
-        trust_domain: token.trust_domain.as_ref().map(ToString::to_string).unwrap_or_default(),
+        trust_domain: token
+            .trust_domain
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default(),
     }
 }
 
 /// Half of the hash: enough to name a token, and of no use to join.
 fn id_of(token: &JoinToken) -> String {
-    token.hash.0.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
+    token
+        .hash
+        .0
+        .iter()
+        .take(16)
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 pub(super) async fn revoke(
@@ -39,7 +52,11 @@ pub(super) async fn revoke(
 ) -> Result<Response<wire::RevokeTokenResponse>, Status> {
     let id = id.trim().to_ascii_lowercase();
     let mut found: Vec<JoinToken> = context.node.read(|state, _| {
-        state.tokens().filter(|token| !id.is_empty() && id_of(token).starts_with(&id)).cloned().collect()
+        state
+            .tokens()
+            .filter(|token| !id.is_empty() && id_of(token).starts_with(&id))
+            .cloned()
+            .collect()
     });
     let token = match (found.pop(), found.is_empty()) {
         (Some(token), true) => token,
@@ -54,7 +71,14 @@ pub(super) async fn revoke(
     };
     context.check_all_upgraded(1).await?;
     let by = Operator::from_certificate(operator);
-    context.commit(Command::RevokeToken { hash: token.hash, by }).await?;
+    context
+        .commit(Command::RevokeToken {
+            hash: token.hash,
+            by,
+        })
+        .await?;
     tracing::info!(operator, cluster = %token.cluster, "join token revoked");
-    Ok(Response::new(wire::RevokeTokenResponse { cluster: token.cluster.to_string() }))
+    Ok(Response::new(wire::RevokeTokenResponse {
+        cluster: token.cluster.to_string(),
+    }))
 }

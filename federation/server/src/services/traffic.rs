@@ -19,13 +19,21 @@ pub(super) fn traffic(
     let service = service.map_err(|error| context.refuse_invalid("bad_service", &error))?;
     let caller: Option<ClusterId> = match request.caller.as_str() {
         "" => None,
-        name => Some(name.parse().map_err(|error| context.refuse_invalid("bad_cluster", &error))?),
+        name => Some(
+            name.parse()
+                .map_err(|error| context.refuse_invalid("bad_cluster", &error))?,
+        ),
     };
-    let clusters: Vec<ClusterId> =
-        context.node.read(|state, _| state.clusters().map(|cluster| cluster.id.clone()).collect());
+    let clusters: Vec<ClusterId> = context
+        .node
+        .read(|state, _| state.clusters().map(|cluster| cluster.id.clone()).collect());
     let traffic = |cluster: ClusterId| {
         let select = |(of, _): &ImportKey| service.as_ref().is_none_or(|service| service == of);
-        let sum = context.health.history.rates().imports(&cluster, context.node.now(), select)?;
+        let sum = context
+            .health
+            .history
+            .rates()
+            .imports(&cluster, context.node.now(), select)?;
         Some(wire::CallerTraffic {
             caller: cluster.to_string(),
             interval_millis: sum.interval_ms,
@@ -33,17 +41,37 @@ pub(super) fn traffic(
         })
     };
     // The gateways do not count by service.
-    let flows = if service.is_some() { Vec::new() } else { list_flows(context, &clusters, caller.as_ref()) };
-    let selected =
-        clusters.into_iter().filter(|cluster| caller.as_ref().is_none_or(|caller| caller == cluster));
-    Ok(wire::TrafficResponse { callers: selected.filter_map(traffic).collect(), flows })
+    let flows = if service.is_some() {
+        Vec::new()
+    } else {
+        list_flows(context, &clusters, caller.as_ref())
+    };
+    let selected = clusters
+        .into_iter()
+        .filter(|cluster| caller.as_ref().is_none_or(|caller| caller == cluster));
+    Ok(wire::TrafficResponse {
+        callers: selected.filter_map(traffic).collect(),
+        flows,
+    })
 }
 
 /// The flows from and to `caller`, or all flows.
-fn list_flows(context: &Context, clusters: &[ClusterId], caller: Option<&ClusterId>) -> Vec<wire::Flow> {
+fn list_flows(
+    context: &Context,
+    clusters: &[ClusterId],
+    caller: Option<&ClusterId>,
+) -> Vec<wire::Flow> {
     let health = &context.health;
-    let all = flows::between(&clusters.iter().collect(), &health.live, &health.history, context.node.now());
-    let selected = all.0.iter().filter(|((from, to), _)| caller.is_none_or(|it| it == from || it == to));
+    let all = flows::between(
+        &clusters.iter().collect(),
+        &health.live,
+        &health.history,
+        context.node.now(),
+    );
+    let selected = all
+        .0
+        .iter()
+        .filter(|((from, to), _)| caller.is_none_or(|it| it == from || it == to));
     selected
         .map(|((from, to), flow)| wire::Flow {
             from: from.to_string(),
@@ -60,24 +88,36 @@ pub(super) async fn demand(
 ) -> Result<wire::DemandResponse, Status> {
     let service = request.service.map(ServiceId::try_from).transpose();
     let service = service.map_err(|error| context.refuse_invalid("bad_service", &error))?;
-    let (state, now) = (context.node.read(|state, _| state.clone()), context.node.now());
+    let (state, now) = (
+        context.node.read(|state, _| state.clone()),
+        context.node.now(),
+    );
     let live = context.health.live.clone();
     let response = tokio::task::spawn_blocking(move || {
         let mut clients: BTreeMap<ClusterId, Vec<wire::ServiceDemand>> = BTreeMap::new();
         for (service, rates) in live.demand(&state, service.as_ref(), now) {
             for (client, rate) in rates {
-                let demand =
-                    wire::ServiceDemand { service: Some((&service).into()), rate_millis: rate.millis() };
+                let demand = wire::ServiceDemand {
+                    service: Some((&service).into()),
+                    rate_millis: rate.millis(),
+                };
                 clients.entry(client).or_default().push(demand);
             }
         }
         let clients = clients.into_iter().map(|(cluster, mut services)| {
             services.truncate(MAX_IMPORTS);
-            wire::ClientDemand { cluster: cluster.to_string(), services }
+            wire::ClientDemand {
+                cluster: cluster.to_string(),
+                services,
+            }
         });
-        wire::DemandResponse { clients: clients.collect() }
+        wire::DemandResponse {
+            clients: clients.collect(),
+        }
     });
-    response.await.map_err(|_| Status::internal("cannot add up the demand"))
+    response
+        .await
+        .map_err(|_| Status::internal("cannot add up the demand"))
 }
 
 pub(super) fn graph(
@@ -88,6 +128,12 @@ pub(super) fn graph(
         .range
         .parse()
         .map_err(|error: &str| context.refuse(Code::InvalidArgument, "invalid", error))?;
-    let clusters = context.health.history.rates().edges(range, context.node.now());
-    Ok(Box::pin(futures::stream::iter(clusters.into_iter().map(|edges| Ok((&edges).into())))))
+    let clusters = context
+        .health
+        .history
+        .rates()
+        .edges(range, context.node.now());
+    Ok(Box::pin(futures::stream::iter(
+        clusters.into_iter().map(|edges| Ok((&edges).into())),
+    )))
 }

@@ -13,8 +13,15 @@ pub(super) async fn assign(
     operator: &str,
     request: &wire::AssignTrustDomainRequest,
 ) -> TrustResult {
-    let cluster = request.cluster.parse().map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
-    commit(context, assignment(context, operator, cluster, &request.trust_domain, None).await?).await
+    let cluster = request
+        .cluster
+        .parse()
+        .map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
+    commit(
+        context,
+        assignment(context, operator, cluster, &request.trust_domain, None).await?,
+    )
+    .await
 }
 
 /// The command that assigns `domain` to `cluster`, now or with `token`.
@@ -25,7 +32,9 @@ pub(super) async fn assignment(
     domain: &str,
     token: Option<TokenHash>,
 ) -> Result<Command, Status> {
-    let trust_domain = domain.parse().map_err(|error| context.refuse_invalid("bad_trust_domain", &error))?;
+    let trust_domain = domain
+        .parse()
+        .map_err(|error| context.refuse_invalid("bad_trust_domain", &error))?;
     let clusterset = context.trust.clusterset();
     if !may_own(&cluster, clusterset, &trust_domain) {
         let message = format!(
@@ -34,11 +43,20 @@ pub(super) async fn assignment(
         );
         return Err(context.refuse(Code::InvalidArgument, "not_owner", message));
     }
-    let is_free = context.node.read(|state, _| state.check_domain_is_free(&cluster, &trust_domain));
+    let is_free = context
+        .node
+        .read(|state, _| state.check_domain_is_free(&cluster, &trust_domain));
     is_free.map_err(|rejection| context.refuse_rejected(&rejection))?;
-    context.check_all_upgraded(ASSIGNED_DOMAINS_COMMAND_SET).await?;
+    context
+        .check_all_upgraded(ASSIGNED_DOMAINS_COMMAND_SET)
+        .await?;
     tracing::info!(operator, %cluster, %trust_domain, "assigning a trust domain");
-    Ok(Command::AssignTrustDomain { cluster, trust_domain, token, by: Operator::from_certificate(operator) })
+    Ok(Command::AssignTrustDomain {
+        cluster,
+        trust_domain,
+        token,
+        by: Operator::from_certificate(operator),
+    })
 }
 
 /// Whether an operator can assign `domain` to `cluster`. Below the clusterset's domain, the last label must be the cluster's name.
@@ -46,7 +64,10 @@ pub(super) fn may_own(cluster: &ClusterId, clusterset: &TrustDomain, domain: &Tr
     if domain == clusterset {
         return false;
     }
-    let below = domain.as_str().strip_suffix(clusterset.as_str()).and_then(|rest| rest.strip_suffix('.'));
+    let below = domain
+        .as_str()
+        .strip_suffix(clusterset.as_str())
+        .and_then(|rest| rest.strip_suffix('.'));
     match below {
         None => true,
         Some(below) => below.rsplit('.').next() == Some(cluster.as_str()),
@@ -59,14 +80,26 @@ impl Context {
         &self,
         registration: &Registration,
     ) -> Result<(), (&'static str, String)> {
-        let Registration { cluster, instance, trust_domain, .. } = registration;
+        let Registration {
+            cluster,
+            instance,
+            trust_domain,
+            ..
+        } = registration;
         let clusterset = self.trust.clusterset();
-        if self.node.read(|state, _| state.allows_trust_domain(cluster, clusterset, trust_domain)) {
+        if self
+            .node
+            .read(|state, _| state.allows_trust_domain(cluster, clusterset, trust_domain))
+        {
             return Ok(());
         }
-        let is_free = self.node.read(|state, _| state.check_domain_is_free(cluster, trust_domain));
+        let is_free = self
+            .node
+            .read(|state, _| state.check_domain_is_free(cluster, trust_domain));
         is_free.map_err(|rejection| (rejection.reason(), rejection.to_string()))?;
-        let problem = self.refused_agents.record_trust_domain(cluster, instance, trust_domain);
+        let problem = self
+            .refused_agents
+            .record_trust_domain(cluster, instance, trust_domain);
         Err(("trust_domain_not_assigned", problem.to_string()))
     }
 }
@@ -89,7 +122,11 @@ mod tests {
         ];
         let (east, lab) = ("east".parse().unwrap(), "lab".parse().unwrap());
         for (domain, allowed) in cases {
-            assert_eq!(may_own(&east, &lab, &domain.parse().unwrap()), allowed, "{domain}");
+            assert_eq!(
+                may_own(&east, &lab, &domain.parse().unwrap()),
+                allowed,
+                "{domain}"
+            );
         }
     }
 }

@@ -91,16 +91,23 @@ pub(super) fn watch(
 /// A server that is behind its watcher waits, and then refuses with `behind`, so that the watcher tries another server
 /// and never goes back in time. A server without a catalog does the same, because its state must not be taken for an
 /// empty catalog.
-async fn resume_after(context: &Context, resume_from: ResumePoint) -> Result<Option<Revision>, Status> {
+async fn resume_after(
+    context: &Context,
+    resume_from: ResumePoint,
+) -> Result<Option<Revision>, Status> {
     let mut applied = context.node.applied();
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     loop {
         let (has_catalog, present) = context.node.read(|state, _| {
-            let present = ResumePoint { incarnation: state.incarnation(), revision: state.revision() };
+            let present = ResumePoint {
+                incarnation: state.incarnation(),
+                revision: state.revision(),
+            };
             (!state.is_pristine(), present)
         });
         if has_catalog
-            && (resume_from.revision == Revision(0) || present.incarnation > resume_from.incarnation)
+            && (resume_from.revision == Revision(0)
+                || present.incarnation > resume_from.incarnation)
         {
             // A new watcher, or one of an earlier incarnation, whose revisions mean nothing here.
             return Ok(None);
@@ -127,9 +134,14 @@ impl Watch {
         slot: StreamSlot,
         request: wire::WatchRequest,
     ) -> Result<Self, Status> {
-        let (incarnation, revision) =
-            (Incarnation(request.resume_incarnation), Revision(request.resume_revision));
-        let resume_from = ResumePoint { incarnation, revision };
+        let (incarnation, revision) = (
+            Incarnation(request.resume_incarnation),
+            Revision(request.resume_revision),
+        );
+        let resume_from = ResumePoint {
+            incarnation,
+            revision,
+        };
         let resume_after = resume_after(&context, resume_from).await?;
         Ok(Self {
             changes: context.node.last_change(),
@@ -161,7 +173,10 @@ impl Watch {
             let next = self.read();
             self.position.set(self.feed.position());
             if matches!(next, Next::CaughtUp(_)) {
-                self.delay.start(self.feed.take_processed(), self.context.metrics.watchers.get());
+                self.delay.start(
+                    self.feed.take_processed(),
+                    self.context.metrics.watchers.get(),
+                );
             }
             let revision = match next {
                 Next::CaughtUp(revision) if self.pending.is_empty() => revision,
@@ -186,12 +201,19 @@ impl Watch {
     }
 
     fn read(&mut self) -> Next {
-        let Self { context, feed, pending, .. } = self;
+        let Self {
+            context,
+            feed,
+            pending,
+            ..
+        } = self;
         let snapshots = &context.watch.snapshots;
         if feed.next_snapshot_page(snapshots, pending) {
             return Next::More;
         }
-        context.node.read(|state, changes| feed.next_changes(state, changes, snapshots, pending))
+        context
+            .node
+            .read(|state, changes| feed.next_changes(state, changes, snapshots, pending))
     }
 
     fn message(&mut self, event: &Event) -> wire::WatchResponse {
@@ -200,9 +222,10 @@ impl Watch {
             Event::Upsert(item) => Message::Upsert(self.context.watch.encoder.item(item)),
             Event::Patch(patch) => Message::Patch(patch.as_ref().into()),
             Event::Remove(key) => Message::Remove(key.into()),
-            Event::SnapshotEnd(revision, incarnation) => {
-                Message::SnapshotEnd(wire::SnapshotEnd { revision: revision.0, incarnation: incarnation.0 })
-            }
+            Event::SnapshotEnd(revision, incarnation) => Message::SnapshotEnd(wire::SnapshotEnd {
+                revision: revision.0,
+                incarnation: incarnation.0,
+            }),
             Event::Progress(revision) => {
                 self.progress_due = Instant::now() + PROGRESS_INTERVAL;
                 Message::Progress(wire::Progress {
@@ -211,8 +234,13 @@ impl Watch {
                 })
             }
         };
-        let message = wire::WatchResponse { message: Some(message) };
-        self.context.metrics.watch_sent.inc_by((message.encoded_len() + GRPC_HEADER_BYTES) as u64);
+        let message = wire::WatchResponse {
+            message: Some(message),
+        };
+        self.context
+            .metrics
+            .watch_sent
+            .inc_by((message.encoded_len() + GRPC_HEADER_BYTES) as u64);
         message
     }
 }

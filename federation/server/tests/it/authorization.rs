@@ -36,49 +36,189 @@ const INVALID: Code = Code::InvalidArgument;
 
 /// Every method, its allowed callers, and its response to an empty message.
 const CALLS: &[(&str, Allowed, EmptyMessageResult)] = &[
-    ("isthmus.federation.v1.Federation/Join", Allowed::All, Some((INVALID, "bad_cluster"))),
-    ("isthmus.federation.v1.Federation/Renew", Allowed::ReturningAgents, Some((INVALID, "bad_csr"))),
-    ("isthmus.federation.v1.Federation/Publish", Allowed::Agents, Some((INVALID, "invalid"))),
-    ("isthmus.federation.v1.Federation/Watch", Allowed::Agents, None),
-    ("isthmus.federation.v1.Federation/Report", Allowed::Agents, Some((INVALID, "invalid"))),
-    ("isthmus.federation.v1.Federation/Measure", Allowed::Agents, Some((INVALID, "invalid"))),
-    ("isthmus.federation.v1.Federation/Count", Allowed::Agents, Some((INVALID, "invalid"))),
+    (
+        "isthmus.federation.v1.Federation/Join",
+        Allowed::All,
+        Some((INVALID, "bad_cluster")),
+    ),
+    (
+        "isthmus.federation.v1.Federation/Renew",
+        Allowed::ReturningAgents,
+        Some((INVALID, "bad_csr")),
+    ),
+    (
+        "isthmus.federation.v1.Federation/Publish",
+        Allowed::Agents,
+        Some((INVALID, "invalid")),
+    ),
+    (
+        "isthmus.federation.v1.Federation/Watch",
+        Allowed::Agents,
+        None,
+    ),
+    (
+        "isthmus.federation.v1.Federation/Report",
+        Allowed::Agents,
+        Some((INVALID, "invalid")),
+    ),
+    (
+        "isthmus.federation.v1.Federation/Measure",
+        Allowed::Agents,
+        Some((INVALID, "invalid")),
+    ),
+    (
+        "isthmus.federation.v1.Federation/Count",
+        Allowed::Agents,
+        Some((INVALID, "invalid")),
+    ),
     ("isthmus.federation.v1.Admin/Status", Allowed::Admins, None),
     ("isthmus.federation.v1.Admin/Members", Allowed::Admins, None),
-    ("isthmus.federation.v1.Admin/AddMember", Allowed::Admins, Some((INVALID, "bad_address"))),
-    ("isthmus.federation.v1.Admin/PromoteMember", Allowed::Admins, Some((Code::NotFound, "not_a_member"))),
-    ("isthmus.federation.v1.Admin/RemoveMember", Allowed::Admins, Some((Code::NotFound, "not_a_member"))),
-    ("isthmus.federation.v1.Admin/TransferLeadership", Allowed::Admins, None),
-    ("isthmus.federation.v1.Admin/CreateToken", Allowed::Admins, Some((INVALID, "bad_cluster"))),
-    ("isthmus.federation.v1.Admin/ListTokens", Allowed::Admins, None),
-    ("isthmus.federation.v1.Admin/RevokeToken", Allowed::Admins, Some((Code::NotFound, "unknown_token"))),
-    ("isthmus.federation.v1.Admin/AssignTrustDomain", Allowed::Admins, Some((INVALID, "bad_cluster"))),
-    ("isthmus.federation.v1.Admin/Rotations", Allowed::Admins, None),
-    ("isthmus.federation.v1.Admin/Rotate", Allowed::Admins, Some((INVALID, "bad_cluster"))),
-    ("isthmus.federation.v1.Admin/AbortRotation", Allowed::Admins, Some((INVALID, "bad_cluster"))),
-    ("isthmus.federation.v1.Admin/Revoke", Allowed::Admins, Some((INVALID, "invalid"))),
-    ("isthmus.federation.v1.Admin/Relationships", Allowed::Admins, None),
-    ("isthmus.federation.v1.Admin/Federate", Allowed::Admins, Some((INVALID, "bad_trust_domain"))),
-    ("isthmus.federation.v1.Admin/EndRelationship", Allowed::Admins, Some((INVALID, "bad_trust_domain"))),
-    ("isthmus.federation.v1.Admin/Drain", Allowed::Admins, Some((INVALID, "bad_cluster"))),
-    ("isthmus.federation.v1.Admin/StartDrain", Allowed::Admins, Some((INVALID, "bad_cluster"))),
+    (
+        "isthmus.federation.v1.Admin/AddMember",
+        Allowed::Admins,
+        Some((INVALID, "bad_address")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/PromoteMember",
+        Allowed::Admins,
+        Some((Code::NotFound, "not_a_member")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/RemoveMember",
+        Allowed::Admins,
+        Some((Code::NotFound, "not_a_member")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/TransferLeadership",
+        Allowed::Admins,
+        None,
+    ),
+    (
+        "isthmus.federation.v1.Admin/CreateToken",
+        Allowed::Admins,
+        Some((INVALID, "bad_cluster")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/ListTokens",
+        Allowed::Admins,
+        None,
+    ),
+    (
+        "isthmus.federation.v1.Admin/RevokeToken",
+        Allowed::Admins,
+        Some((Code::NotFound, "unknown_token")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/AssignTrustDomain",
+        Allowed::Admins,
+        Some((INVALID, "bad_cluster")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/Rotations",
+        Allowed::Admins,
+        None,
+    ),
+    (
+        "isthmus.federation.v1.Admin/Rotate",
+        Allowed::Admins,
+        Some((INVALID, "bad_cluster")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/AbortRotation",
+        Allowed::Admins,
+        Some((INVALID, "bad_cluster")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/Revoke",
+        Allowed::Admins,
+        Some((INVALID, "invalid")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/Relationships",
+        Allowed::Admins,
+        None,
+    ),
+    (
+        "isthmus.federation.v1.Admin/Federate",
+        Allowed::Admins,
+        Some((INVALID, "bad_trust_domain")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/EndRelationship",
+        Allowed::Admins,
+        Some((INVALID, "bad_trust_domain")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/Drain",
+        Allowed::Admins,
+        Some((INVALID, "bad_cluster")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/StartDrain",
+        Allowed::Admins,
+        Some((INVALID, "bad_cluster")),
+    ),
     ("isthmus.federation.v1.Admin/Drains", Allowed::Admins, None),
     ("isthmus.federation.v1.Admin/Demand", Allowed::Admins, None),
-    ("isthmus.federation.v1.Admin/GrantHost", Allowed::Admins, Some((INVALID, "bad_host"))),
-    ("isthmus.federation.v1.Admin/RemoveCluster", Allowed::Admins, Some((INVALID, "bad_cluster"))),
+    (
+        "isthmus.federation.v1.Admin/GrantHost",
+        Allowed::Admins,
+        Some((INVALID, "bad_host")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/RemoveCluster",
+        Allowed::Admins,
+        Some((INVALID, "bad_cluster")),
+    ),
     ("isthmus.federation.v1.Admin/Catalog", Allowed::Admins, None),
     ("isthmus.federation.v1.Admin/Traffic", Allowed::Admins, None),
-    ("isthmus.federation.v1.Admin/Graph", Allowed::Admins, Some((INVALID, "invalid"))),
-    ("isthmus.federation.v1.Admin/OpenDashboard", Allowed::Admins, None),
+    (
+        "isthmus.federation.v1.Admin/Graph",
+        Allowed::Admins,
+        Some((INVALID, "invalid")),
+    ),
+    (
+        "isthmus.federation.v1.Admin/OpenDashboard",
+        Allowed::Admins,
+        None,
+    ),
     ("isthmus.federation.v1.Admin/Audit", Allowed::Admins, None),
     ("isthmus.federation.v1.Admin/Backup", Allowed::Admins, None),
-    ("isthmus.raft.v1.Raft/AppendEntries", Allowed::Servers, Some((INVALID, ""))),
-    ("isthmus.raft.v1.Raft/Vote", Allowed::Servers, Some((INVALID, ""))),
-    ("isthmus.raft.v1.Raft/InstallSnapshot", Allowed::Servers, Some((INVALID, ""))),
-    ("isthmus.raft.v1.Raft/Propose", Allowed::Servers, Some((INVALID, ""))),
-    ("isthmus.raft.v1.Raft/About", Allowed::Servers, Some((INVALID, ""))),
-    ("isthmus.raft.v1.Raft/Manage", Allowed::Servers, Some((INVALID, ""))),
-    ("isthmus.raft.v1.Raft/TakeOver", Allowed::Servers, Some((INVALID, ""))),
+    (
+        "isthmus.raft.v1.Raft/AppendEntries",
+        Allowed::Servers,
+        Some((INVALID, "")),
+    ),
+    (
+        "isthmus.raft.v1.Raft/Vote",
+        Allowed::Servers,
+        Some((INVALID, "")),
+    ),
+    (
+        "isthmus.raft.v1.Raft/InstallSnapshot",
+        Allowed::Servers,
+        Some((INVALID, "")),
+    ),
+    (
+        "isthmus.raft.v1.Raft/Propose",
+        Allowed::Servers,
+        Some((INVALID, "")),
+    ),
+    (
+        "isthmus.raft.v1.Raft/About",
+        Allowed::Servers,
+        Some((INVALID, "")),
+    ),
+    (
+        "isthmus.raft.v1.Raft/Manage",
+        Allowed::Servers,
+        Some((INVALID, "")),
+    ),
+    (
+        "isthmus.raft.v1.Raft/TakeOver",
+        Allowed::Servers,
+        Some((INVALID, "")),
+    ),
     ("isthmus.raft.v1.Raft/Share", Allowed::Servers, None),
 ];
 
@@ -135,7 +275,9 @@ fn expected(allowed: Allowed, caller: Caller) -> Outcome {
         | (Caller::Expired, Allowed::ReturningAgents)
         | (Caller::Admin, Allowed::Admins) => Accepted,
         (Caller::Expired, _) => Refused(Code::Unauthenticated, "expired"),
-        (_, Allowed::Agents | Allowed::ReturningAgents) => Refused(Code::PermissionDenied, "not_an_agent"),
+        (_, Allowed::Agents | Allowed::ReturningAgents) => {
+            Refused(Code::PermissionDenied, "not_an_agent")
+        }
         (_, Allowed::Admins) => Refused(Code::PermissionDenied, "not_an_admin"),
     }
 }
@@ -148,26 +290,32 @@ fn issued(ca: &DomainCa, id: &SpiffeId, lifetime: Lifetime) -> SharedIdentity {
 
 fn identity(federation: &Federation, caller: Caller) -> Option<SharedIdentity> {
     let ours = &federation.clusterset;
-    let agent =
-        |clusterset: &TrustDomain, cluster: &str| infra::agent_id(clusterset, &cluster.parse().unwrap());
+    let agent = |clusterset: &TrustDomain, cluster: &str| {
+        infra::agent_id(clusterset, &cluster.parse().unwrap())
+    };
     let from_own_ca = |domain: &str, id: &dyn Fn(&TrustDomain) -> SpiffeId| {
         let domain: TrustDomain = domain.parse().unwrap();
-        Some(issued(&DomainCa::create(&domain, lifetime()).unwrap(), &id(&domain), lifetime()))
+        Some(issued(
+            &DomainCa::create(&domain, lifetime()).unwrap(),
+            &id(&domain),
+            lifetime(),
+        ))
     };
     match caller {
         Caller::Anonymous => None,
         Caller::Agent => Some(federation.identity(&agent(ours, "east"))),
         Caller::OtherAgent => Some(federation.identity(&agent(ours, "west"))),
         Caller::Gateway => from_own_ca("east.lab", &infra::gateway_id),
-        Caller::Workload => {
-            from_own_ca("east.lab", &|_| "spiffe://east.lab/ns/demo/sa/echo".parse().unwrap())
-        }
+        Caller::Workload => from_own_ca("east.lab", &|_| {
+            "spiffe://east.lab/ns/demo/sa/echo".parse().unwrap()
+        }),
         Caller::Admin => Some(federation.identity(&infra::admin_id(ours, "ana").unwrap())),
         Caller::Server => Some(federation.identity(&infra::server_id(ours, ServerId(2)))),
         Caller::ForgedCa => from_own_ca("lab", &|domain| agent(domain, "east")),
         Caller::OtherClusterset => from_own_ca("prod", &|domain| agent(domain, "east")),
         Caller::Expired => {
-            let ended = Lifetime::starting_at(SystemTime::now() - Duration::from_secs(30), Duration::ZERO);
+            let ended =
+                Lifetime::starting_at(SystemTime::now() - Duration::from_secs(30), Duration::ZERO);
             Some(issued(&federation.ca, &agent(ours, "east"), ended))
         }
     }
@@ -177,23 +325,32 @@ fn identity(federation: &Federation, caller: Caller) -> Option<SharedIdentity> {
 /// level.
 async fn call(channel: Channel, method: &str) -> Result<(), Status> {
     let mut grpc = Grpc::new(channel);
-    grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+    grpc.ready()
+        .await
+        .map_err(|error| Status::unavailable(error.to_string()))?;
     let path = PathAndQuery::try_from(format!("/{method}")).unwrap();
     let one = futures::stream::iter([()]);
-    let mut answers =
-        grpc.streaming(Request::new(one), path, ProstCodec::<(), ()>::default()).await?.into_inner();
+    let mut answers = grpc
+        .streaming(Request::new(one), path, ProstCodec::<(), ()>::default())
+        .await?
+        .into_inner();
     answers.message().await.map(|_| ())
 }
 
 fn reason(status: &Status) -> &str {
-    status.metadata().get("isthmus-reason").map_or("", |value| value.to_str().unwrap())
+    status
+        .metadata()
+        .get("isthmus-reason")
+        .map_or("", |value| value.to_str().unwrap())
 }
 
 /// Reads a counter from the metrics page.
 async fn read_counter(page: &str, name: &str, reason: &str) -> u64 {
     let text = reqwest::get(page).await.unwrap().text().await.unwrap();
     let start = format!("{name}_total{{reason=\"{reason}\"}} ");
-    text.lines().find_map(|line| line.strip_prefix(&start)).map_or(0, |value| value.parse().unwrap())
+    text.lines()
+        .find_map(|line| line.strip_prefix(&start))
+        .map_or(0, |value| value.parse().unwrap())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -201,7 +358,15 @@ async fn each_method_accepts_only_its_allowed_callers() {
     let federation = Federation::start().await;
     let server = &federation.servers[0];
     let page = format!("http://{}/metrics", server.http);
-    let raft = server.node.status().members.into_iter().find(|m| m.id == server.id).unwrap().member.raft;
+    let raft = server
+        .node
+        .status()
+        .members
+        .into_iter()
+        .find(|m| m.id == server.id)
+        .unwrap()
+        .member
+        .raft;
     for caller in CALLERS {
         let identity = identity(&federation, caller);
         for (method, allowed, empty_result) in CALLS {
@@ -217,7 +382,10 @@ async fn each_method_accepts_only_its_allowed_callers() {
                 Outcome::HandshakeFailed(reason) => read_counter(&page, &handshakes, reason).await,
             };
             let result = call(federation.channel_to(address, identity.clone()), method).await;
-            let refusal = result.as_ref().err().map(|status| (status.code(), reason(status)));
+            let refusal = result
+                .as_ref()
+                .err()
+                .map(|status| (status.code(), reason(status)));
             let case = format!("{caller:?} calls {method}: {result:?}");
             match outcome {
                 Outcome::Accepted => assert_eq!(refusal, *empty_result, "{case}"),
@@ -229,7 +397,10 @@ async fn each_method_accepts_only_its_allowed_callers() {
                     // In TLS 1.3 the client finishes the handshake before it is refused, and sees the error in its
                     // first call.
                     let broken = [Code::Unavailable, Code::Cancelled, Code::Unknown];
-                    assert!(refusal.is_some_and(|(code, _)| broken.contains(&code)), "{case}");
+                    assert!(
+                        refusal.is_some_and(|(code, _)| broken.contains(&code)),
+                        "{case}"
+                    );
                     let more = async || read_counter(&page, &handshakes, reason).await > before;
                     eventually(LONG, more).await.unwrap();
                 }
@@ -244,18 +415,30 @@ fn table_lists_every_method_of_the_protos() {
     let protos = Path::new(env!("CARGO_MANIFEST_DIR")).join("../api/proto");
     let mut compiler = protox::Compiler::new([&protos]).unwrap();
     compiler.include_imports(true);
-    for file in ["federation/v1/federation.proto", "federation/v1/admin.proto", "raft/v1/raft.proto"] {
+    for file in [
+        "federation/v1/federation.proto",
+        "federation/v1/admin.proto",
+        "raft/v1/raft.proto",
+    ] {
         compiler.open_file(format!("isthmus/{file}")).unwrap();
     }
     let mut defined = BTreeSet::new();
     for file in compiler.file_descriptor_set().file {
         for service in &file.service {
             for method in &service.method {
-                defined.insert(format!("{}.{}/{}", file.package(), service.name(), method.name()));
+                defined.insert(format!(
+                    "{}.{}/{}",
+                    file.package(),
+                    service.name(),
+                    method.name()
+                ));
             }
         }
     }
-    let listed: BTreeSet<String> = CALLS.iter().map(|(method, ..)| (*method).to_owned()).collect();
+    let listed: BTreeSet<String> = CALLS
+        .iter()
+        .map(|(method, ..)| (*method).to_owned())
+        .collect();
     assert_eq!(listed, defined);
     assert_eq!(listed.len(), CALLS.len(), "a method is listed twice");
 }

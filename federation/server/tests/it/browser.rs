@@ -35,8 +35,15 @@ fn find_chromium() -> Option<PathBuf> {
         return Some(given.into());
     }
     let path = std::env::var_os("PATH")?;
-    let names = ["chromium", "chromium-browser", "google-chrome-stable", "google-chrome"];
-    std::env::split_paths(&path).flat_map(|dir| names.map(|name| dir.join(name))).find(|file| file.is_file())
+    let names = [
+        "chromium",
+        "chromium-browser",
+        "google-chrome-stable",
+        "google-chrome",
+    ];
+    std::env::split_paths(&path)
+        .flat_map(|dir| names.map(|name| dir.join(name)))
+        .find(|file| file.is_file())
 }
 
 impl Browser {
@@ -44,8 +51,12 @@ impl Browser {
     /// `ISTHMUS_REQUIRE=all`.
     pub(crate) async fn start() -> anyhow::Result<Option<Self>> {
         let Some(program) = find_chromium() else {
-            let missing = "Chromium is not installed, so the dashboard was not tested; run `make chromium`";
-            ensure!(std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"), missing);
+            let missing =
+                "Chromium is not installed, so the dashboard was not tested; run `make chromium`";
+            ensure!(
+                std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"),
+                missing
+            );
             eprintln!("{missing}");
             return Ok(None);
         };
@@ -53,7 +64,12 @@ impl Browser {
         let mut child = Command::new("sh")
             .args(["-c", PIPE_SCRIPT])
             .arg(&program)
-            .args(["--headless=new", "--remote-debugging-pipe", "--no-first-run", "--disable-gpu"])
+            .args([
+                "--headless=new",
+                "--remote-debugging-pipe",
+                "--no-first-run",
+                "--disable-gpu",
+            ])
             // Tests often run as root in containers, where Chromium's sandbox does not work. It only opens our own
             // pages.
             .args([
@@ -72,8 +88,18 @@ impl Browser {
         let to = child.stdin.take().context("no standard input")?;
         let from = BufReader::new(child.stdout.take().context("no standard output")?);
         let errors = Vec::new();
-        let mut browser = Self { to, from, session: None, last: 0, errors, _child: child, _profile: profile };
-        let target = browser.call("Target.createTarget", json!({ "url": "about:blank" })).await?;
+        let mut browser = Self {
+            to,
+            from,
+            session: None,
+            last: 0,
+            errors,
+            _child: child,
+            _profile: profile,
+        };
+        let target = browser
+            .call("Target.createTarget", json!({ "url": "about:blank" }))
+            .await?;
         let attach = json!({ "targetId": target["targetId"], "flatten": true });
         let attached = browser.call("Target.attachToTarget", attach).await?;
         browser.session = attached["sessionId"].as_str().map(str::to_owned);
@@ -116,13 +142,18 @@ impl Browser {
     pub(crate) async fn evaluate(&mut self, script: &str) -> anyhow::Result<Value> {
         let params = json!({ "expression": script, "returnByValue": true, "awaitPromise": true });
         let mut result = self.call("Runtime.evaluate", params).await?;
-        ensure!(result["exceptionDetails"].is_null(), "{script}: {}", result["exceptionDetails"]);
+        ensure!(
+            result["exceptionDetails"].is_null(),
+            "{script}: {}",
+            result["exceptionDetails"]
+        );
         Ok(result["result"]["value"].take())
     }
 
     /// Opens a URL and waits until the page shows all of `texts`.
     pub(crate) async fn open(&mut self, address: &str, texts: &[&str]) -> anyhow::Result<String> {
-        self.call("Page.navigate", json!({ "url": address })).await?;
+        self.call("Page.navigate", json!({ "url": address }))
+            .await?;
         self.wait_for_texts(texts).await
     }
 
@@ -137,14 +168,22 @@ impl Browser {
             texts.iter().all(|text| text_shown.contains(text))
         });
         let found = all.await;
-        ensure!(found.is_ok(), "not all of {texts:?} are shown:\n{text_shown}\n{:?}", self.errors);
+        ensure!(
+            found.is_ok(),
+            "not all of {texts:?} are shown:\n{text_shown}\n{:?}",
+            self.errors
+        );
         Ok(text_shown)
     }
 
     /// Presses one key.
     pub(crate) async fn press(&mut self, key: &str) -> anyhow::Result<()> {
         for kind in ["keyDown", "keyUp"] {
-            let text = if kind == "keyDown" && key.len() == 1 { key } else { "" };
+            let text = if kind == "keyDown" && key.len() == 1 {
+                key
+            } else {
+                ""
+            };
             let params = json!({ "type": kind, "key": key, "text": text });
             self.call("Input.dispatchKeyEvent", params).await?;
         }
@@ -152,10 +191,15 @@ impl Browser {
     }
 
     /// Sets the size of the window and the color scheme.
-    pub(crate) async fn set_screen(&mut self, width: u32, height: u32, scheme: &str) -> anyhow::Result<()> {
-        let metrics =
-            json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 500 });
-        self.call("Emulation.setDeviceMetricsOverride", metrics).await?;
+    pub(crate) async fn set_screen(
+        &mut self,
+        width: u32,
+        height: u32,
+        scheme: &str,
+    ) -> anyhow::Result<()> {
+        let metrics = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 500 });
+        self.call("Emulation.setDeviceMetricsOverride", metrics)
+            .await?;
         let features = json!({ "features": [{ "name": "prefers-color-scheme", "value": scheme }] });
         self.call("Emulation.setEmulatedMedia", features).await?;
         Ok(())
@@ -174,7 +218,9 @@ fn browser_error(message: &Value) -> Option<String> {
         "Runtime.consoleAPICalled" if params["type"] == "error" || params["type"] == "warning" => {
             Some(params["args"].to_string())
         }
-        "Log.entryAdded" if params["entry"]["level"] == "error" => Some(params["entry"].to_string()),
+        "Log.entryAdded" if params["entry"]["level"] == "error" => {
+            Some(params["entry"].to_string())
+        }
         _ => None,
     }
 }

@@ -32,7 +32,10 @@ use crate::harness::{self, Federation, LONG, export, hello, identity_from, join_
 use crate::streams::{Publisher, Watcher};
 
 fn reason(status: &Status) -> &str {
-    status.metadata().get("isthmus-reason").map_or("", |value| value.to_str().unwrap())
+    status
+        .metadata()
+        .get("isthmus-reason")
+        .map_or("", |value| value.to_str().unwrap())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,13 +46,22 @@ async fn token_admits_one_key_and_refusals_have_reasons() {
     let follower = federation.follower().await;
     let mut client = federation.anonymous(follower);
 
-    let answer = client.join(join_request(&token, "east", &key)).await.unwrap().into_inner();
-    assert_eq!((answer.clusterset.as_str(), answer.servers.len()), ("lab", 3));
+    let answer = client
+        .join(join_request(&token, "east", &key))
+        .await
+        .unwrap()
+        .into_inner();
+    assert_eq!(
+        (answer.clusterset.as_str(), answer.servers.len()),
+        ("lab", 3)
+    );
     let identity = identity_from(&answer, &key);
     assert_eq!(identity.id().to_string(), "spiffe://lab/isthmus/agent/east");
     // The response may have been lost, so any server accepts the same key again.
-    let again =
-        federation.anonymous(federation.leader().await).join(join_request(&token, "east", &key)).await;
+    let again = federation
+        .anonymous(federation.leader().await)
+        .join(join_request(&token, "east", &key))
+        .await;
     assert!(again.is_ok());
     let renewed = renew(&federation, &identity).await;
     assert_eq!(renewed.unwrap().chain.len(), 2);
@@ -62,18 +74,43 @@ async fn token_admits_one_key_and_refusals_have_reasons() {
     let mut bad_secret = join_request(&west, "west", &other);
     bad_secret.token_secret = "short".to_owned();
     let cases = [
-        (join_request(&token, "east", &other), Code::PermissionDenied, "token_used"),
-        (join_request(&west, "south", &other), Code::PermissionDenied, "token_for_another"),
-        (join_request(&forged, "east", &other), Code::PermissionDenied, "unknown_token"),
-        (join_request(&west, "West!", &other), Code::InvalidArgument, "bad_cluster"),
+        (
+            join_request(&token, "east", &other),
+            Code::PermissionDenied,
+            "token_used",
+        ),
+        (
+            join_request(&west, "south", &other),
+            Code::PermissionDenied,
+            "token_for_another",
+        ),
+        (
+            join_request(&forged, "east", &other),
+            Code::PermissionDenied,
+            "unknown_token",
+        ),
+        (
+            join_request(&west, "West!", &other),
+            Code::InvalidArgument,
+            "bad_cluster",
+        ),
         (bad_csr, Code::InvalidArgument, "bad_csr"),
         (bad_secret, Code::InvalidArgument, "bad_token"),
     ];
     for (request, code, expected) in cases {
         let refusal = client.join(request).await.unwrap_err();
-        assert_eq!((refusal.code(), reason(&refusal)), (code, expected), "{refusal}");
+        assert_eq!(
+            (refusal.code(), reason(&refusal)),
+            (code, expected),
+            "{refusal}"
+        );
     }
-    assert_eq!(federation.servers[follower].metrics.refusal_count("token_used"), 1);
+    assert_eq!(
+        federation.servers[follower]
+            .metrics
+            .refusal_count("token_used"),
+        1
+    );
     federation.stop().await;
 }
 
@@ -84,7 +121,10 @@ async fn renew(
     let channel = federation.channel(0, Some(SharedIdentity::new(identity.clone())));
     let mut client = federation_api::federation::federation_client::FederationClient::new(channel);
     let csr = PrivateKey::generate().unwrap().csr().unwrap().0;
-    client.renew(wire::RenewRequest { csr }).await.map(tonic::Response::into_inner)
+    client
+        .renew(wire::RenewRequest { csr })
+        .await
+        .map(tonic::Response::into_inner)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -93,21 +133,45 @@ async fn role_comes_from_the_certificate() {
     let agent = infra::agent_id(&federation.clusterset, &"east".parse().unwrap());
     let mut as_admin = AdminClient::new(federation.channel(0, Some(federation.identity(&agent))));
     let refusal = as_admin.status(wire::StatusRequest {}).await.unwrap_err();
-    assert_eq!((refusal.code(), reason(&refusal)), (Code::PermissionDenied, "not_an_admin"));
+    assert_eq!(
+        (refusal.code(), reason(&refusal)),
+        (Code::PermissionDenied, "not_an_admin")
+    );
     let mut anonymous = AdminClient::new(federation.channel(0, None));
-    let refusal = anonymous.members(wire::MembersRequest {}).await.unwrap_err();
-    assert_eq!((refusal.code(), reason(&refusal)), (Code::Unauthenticated, "no_certificate"));
+    let refusal = anonymous
+        .members(wire::MembersRequest {})
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (refusal.code(), reason(&refusal)),
+        (Code::Unauthenticated, "no_certificate")
+    );
 
     let admin = infra::admin_id(&federation.clusterset, "ana").unwrap();
     let operator = federation.identity(&admin);
     let mut as_agent = federation_api::federation::federation_client::FederationClient::new(
         federation.channel(0, Some(operator)),
     );
-    let refusal = as_agent.watch(wire::WatchRequest::default()).await.unwrap_err();
-    assert_eq!((refusal.code(), reason(&refusal)), (Code::PermissionDenied, "not_an_agent"));
-    let refusal = Publisher::open(federation.anonymous(0)).await.err().unwrap();
-    assert_eq!((refusal.code(), reason(&refusal)), (Code::Unauthenticated, "no_certificate"));
-    assert_eq!(federation.servers[0].metrics.refusal_count("not_an_admin"), 1);
+    let refusal = as_agent
+        .watch(wire::WatchRequest::default())
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (refusal.code(), reason(&refusal)),
+        (Code::PermissionDenied, "not_an_agent")
+    );
+    let refusal = Publisher::open(federation.anonymous(0))
+        .await
+        .err()
+        .unwrap();
+    assert_eq!(
+        (refusal.code(), reason(&refusal)),
+        (Code::Unauthenticated, "no_certificate")
+    );
+    assert_eq!(
+        federation.servers[0].metrics.refusal_count("not_an_admin"),
+        1
+    );
 
     // A certificate with the right name from another CA fails in the handshake.
     let outdated = DomainCa::create(&federation.clusterset, harness::lifetime()).unwrap();
@@ -115,10 +179,15 @@ async fn role_comes_from_the_certificate() {
     let csr = federation_trust::csr::verify_csr(&key.csr().unwrap().0).unwrap();
     let chain = outdated.issue(&csr, &agent, harness::lifetime()).unwrap();
     let forged = SharedIdentity::new(federation_trust::Identity::new(chain, &key).unwrap());
-    let refusal = AdminClient::new(federation.channel(0, Some(forged))).status(wire::StatusRequest {}).await;
+    let refusal = AdminClient::new(federation.channel(0, Some(forged)))
+        .status(wire::StatusRequest {})
+        .await;
     // In TLS 1.3 the client finishes the handshake before it is refused, and sees the error in its first call.
     let refusal = refusal.unwrap_err();
-    assert!([Code::Unavailable, Code::Cancelled, Code::Unknown].contains(&refusal.code()), "{refusal}");
+    assert!(
+        [Code::Unavailable, Code::Cancelled, Code::Unknown].contains(&refusal.code()),
+        "{refusal}"
+    );
     federation.stop().await;
 }
 
@@ -126,31 +195,73 @@ async fn role_comes_from_the_certificate() {
 async fn operators_can_read_status_members_and_catalog() {
     let federation = Federation::start().await;
     let follower = federation.follower().await;
-    let mut east = Publisher::open(federation.agent(follower, "east")).await.unwrap();
+    let mut east = Publisher::open(federation.agent(follower, "east"))
+        .await
+        .unwrap();
     east.commit(Request::Hello(hello("east", '1'))).await;
-    let revision = east.commit(Request::Put(export("a", 1, &["east".parse().unwrap()]))).await;
+    let revision = east
+        .commit(Request::Put(export("a", 1, &["east".parse().unwrap()])))
+        .await;
     let mut admin = federation.admin(follower);
     let node = &federation.servers[follower].node;
     assert!(node.wait_applied(Revision(revision), LONG).await);
 
-    let status = admin.status(wire::StatusRequest {}).await.unwrap().into_inner();
-    assert_eq!((status.clusters, status.clusters_alive, status.exports), (1, 1, 1));
+    let status = admin
+        .status(wire::StatusRequest {})
+        .await
+        .unwrap()
+        .into_inner();
+    assert_eq!(
+        (status.clusters, status.clusters_alive, status.exports),
+        (1, 1, 1)
+    );
     assert!(status.leader_id.is_some() && status.revision >= revision);
-    assert!(status.disk_bytes > 0 && status.leader_unix_millis > 0, "{status:?}");
-    let members = admin.members(wire::MembersRequest {}).await.unwrap().into_inner().members;
+    assert!(
+        status.disk_bytes > 0 && status.leader_unix_millis > 0,
+        "{status:?}"
+    );
+    let members = admin
+        .members(wire::MembersRequest {})
+        .await
+        .unwrap()
+        .into_inner()
+        .members;
     assert_eq!(members.len(), 3);
     let catalog = async |as_cluster: &str| {
-        let request = wire::CatalogRequest { as_cluster: as_cluster.to_owned() };
-        federation.admin(follower).catalog(request).await.unwrap().into_inner().items.len()
+        let request = wire::CatalogRequest {
+            as_cluster: as_cluster.to_owned(),
+        };
+        federation
+            .admin(follower)
+            .catalog(request)
+            .await
+            .unwrap()
+            .into_inner()
+            .items
+            .len()
     };
-    assert_eq!((catalog("").await, catalog("east").await, catalog("west").await), (3, 3, 1));
+    assert_eq!(
+        (
+            catalog("").await,
+            catalog("east").await,
+            catalog("west").await
+        ),
+        (3, 3, 1)
+    );
     let too_long = wire::CreateTokenRequest {
         cluster: "east".to_owned(),
         ttl_seconds: 8 * 24 * 3_600,
         ..Default::default()
     };
-    assert_eq!(reason(&admin.create_token(too_long).await.unwrap_err()), "bad_ttl");
-    let status = admin.status(wire::StatusRequest {}).await.unwrap().into_inner();
+    assert_eq!(
+        reason(&admin.create_token(too_long).await.unwrap_err()),
+        "bad_ttl"
+    );
+    let status = admin
+        .status(wire::StatusRequest {})
+        .await
+        .unwrap()
+        .into_inner();
     assert_eq!(status.refused.get("bad_ttl"), Some(&1));
 
     let page = async |path: &str| {
@@ -160,8 +271,12 @@ async fn operators_can_read_status_members_and_catalog() {
     };
     assert_eq!(page("/livez").await.0, 200);
     assert_eq!(page("/readyz").await.0, 200);
-    let mut watcher =
-        Watcher::open(federation.agent(follower, "east"), FederationView::default()).await.unwrap();
+    let mut watcher = Watcher::open(
+        federation.agent(follower, "east"),
+        FederationView::default(),
+    )
+    .await
+    .unwrap();
     watcher.wait_for_revision(revision).await;
     let (_, metrics) = page("/metrics").await;
     for name in [
@@ -187,25 +302,50 @@ async fn operators_can_read_status_members_and_catalog() {
 #[tokio::test]
 async fn join_tokens_are_listed_and_revoked() {
     let federation = Federation::start().await;
-    let (token, other) = (federation.token("east").await, federation.token("west").await);
+    let (token, other) = (
+        federation.token("east").await,
+        federation.token("west").await,
+    );
     let mut admin = federation.admin(federation.leader().await);
-    let mut list = async || admin.list_tokens(wire::ListTokensRequest {}).await.unwrap().into_inner().tokens;
+    let mut list = async || {
+        admin
+            .list_tokens(wire::ListTokensRequest {})
+            .await
+            .unwrap()
+            .into_inner()
+            .tokens
+    };
     let listed = list().await;
-    assert_eq!(listed.iter().map(|token| token.cluster.as_str()).collect::<Vec<_>>(), ["east", "west"]);
+    assert_eq!(
+        listed
+            .iter()
+            .map(|token| token.cluster.as_str())
+            .collect::<Vec<_>>(),
+        ["east", "west"]
+    );
     let shown = format!("{listed:?}");
-    assert!(!shown.contains(token.secret_text().as_str()) && !shown.contains(other.secret_text().as_str()));
+    assert!(
+        !shown.contains(token.secret_text().as_str())
+            && !shown.contains(other.secret_text().as_str())
+    );
 
     let id = listed[0].id[..8].to_owned();
     let revoke = async |id: &str| {
         let request = wire::RevokeTokenRequest { id: id.to_owned() };
-        federation.admin(federation.follower().await).revoke_token(request).await
+        federation
+            .admin(federation.follower().await)
+            .revoke_token(request)
+            .await
     };
     assert_eq!(revoke(&id).await.unwrap().into_inner().cluster, "east");
     assert_eq!(reason(&revoke(&id).await.unwrap_err()), "unknown_token");
     assert_eq!(reason(&revoke("").await.unwrap_err()), "unknown_token");
     assert_eq!(list().await.len(), 1);
     let key = PrivateKey::generate().unwrap();
-    let joined = federation.anonymous(0).join(join_request(&token, "east", &key)).await;
+    let joined = federation
+        .anonymous(0)
+        .join(join_request(&token, "east", &key))
+        .await;
     assert_eq!(reason(&joined.unwrap_err()), "unknown_token");
     federation.stop().await;
 }
@@ -215,34 +355,69 @@ async fn vip_of_a_withdrawn_service_is_released() {
     // The servers of the tests release VIPs after a second.
     let federation = Federation::start().await;
     let leader = federation.leader().await;
-    let mut east = Publisher::open(federation.agent(leader, "east")).await.unwrap();
+    let mut east = Publisher::open(federation.agent(leader, "east"))
+        .await
+        .unwrap();
     east.commit(Request::Hello(hello("east", '1'))).await;
     east.commit(Request::Put(export("a", 1, &[]))).await;
     east.commit(Request::Put(export("b", 1, &[]))).await;
-    east.commit(Request::Remove(wire::RemoveExport { service: Some(service("a")), generation: 2 })).await;
+    east.commit(Request::Remove(wire::RemoveExport {
+        service: Some(service("a")),
+        generation: 2,
+    }))
+    .await;
     let node = &federation.servers[leader].node;
-    let vips = || node.read(|state, _| state.vips().map(|(id, _)| id.name.to_string()).collect::<Vec<_>>());
+    let vips = || {
+        node.read(|state, _| {
+            state
+                .vips()
+                .map(|(id, _)| id.name.to_string())
+                .collect::<Vec<_>>()
+        })
+    };
     eventually(LONG, async || vips() == ["b"]).await.unwrap();
     federation.stop().await;
 }
 
 #[tokio::test]
 async fn withdrawn_exports_use_up_no_vips_of_other_clusters() {
-    let vips = VipConfig { v4: Some("127.240.0.0/30".parse().unwrap()), ..VipConfig::default() };
+    let vips = VipConfig {
+        v4: Some("127.240.0.0/30".parse().unwrap()),
+        ..VipConfig::default()
+    };
     let federation = Federation::start_configured(|config| Config { vips, ..config }).await;
     let leader = federation.leader().await;
     let node = &federation.servers[leader].node;
-    eventually(LONG, async || node.read(|state, _| state.vip_ranges() == vips.ranges())).await.unwrap();
-    let mut east = Publisher::open(federation.agent(leader, "east")).await.unwrap();
+    eventually(LONG, async || {
+        node.read(|state, _| state.vip_ranges() == vips.ranges())
+    })
+    .await
+    .unwrap();
+    let mut east = Publisher::open(federation.agent(leader, "east"))
+        .await
+        .unwrap();
     east.commit(Request::Hello(hello("east", '1'))).await;
     east.commit(Request::Put(export("a", 1, &[]))).await;
     east.commit(Request::Put(export("b", 1, &[]))).await;
-    let mut west = Publisher::open(federation.agent(leader, "west")).await.unwrap();
+    let mut west = Publisher::open(federation.agent(leader, "west"))
+        .await
+        .unwrap();
     west.commit(Request::Hello(hello("west", '2'))).await;
-    assert_eq!(west.refused(Request::Put(export("c", 1, &[]))).await, "vips_exhausted");
+    assert_eq!(
+        west.refused(Request::Put(export("c", 1, &[]))).await,
+        "vips_exhausted"
+    );
 
-    east.commit(Request::Remove(wire::RemoveExport { service: Some(service("a")), generation: 2 })).await;
-    eventually(LONG, async || node.read(|state, _| state.vips().count() == 1)).await.unwrap();
+    east.commit(Request::Remove(wire::RemoveExport {
+        service: Some(service("a")),
+        generation: 2,
+    }))
+    .await;
+    eventually(LONG, async || {
+        node.read(|state, _| state.vips().count() == 1)
+    })
+    .await
+    .unwrap();
     west.commit(Request::Put(export("c", 1, &[]))).await;
     federation.stop().await;
 }

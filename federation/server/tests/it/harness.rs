@@ -24,7 +24,8 @@ use federation_trust::authorize::FederationServers;
 use federation_trust::csr::verify_csr;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use federation_trust::{
-    BundleSet, DomainCa, Identity, JoinTokenText, Lifetime, PrivateKey, SharedBundles, SharedIdentity, infra,
+    BundleSet, DomainCa, Identity, JoinTokenText, Lifetime, PrivateKey, SharedBundles,
+    SharedIdentity, infra,
 };
 use rustls::pki_types::{CertificateDer, ServerName};
 use tonic::transport::Channel;
@@ -65,11 +66,21 @@ fn config(id: ServerId, dir: &Path) -> Config {
         api_listen: any_port,
         raft_listen: any_port,
         http_listen: any_port,
-        bundle_endpoint: Some(HttpsConfig { listen: any_port, web: None }),
-        dashboard: Some(HttpsConfig { listen: any_port, web: None }),
+        bundle_endpoint: Some(HttpsConfig {
+            listen: any_port,
+            web: None,
+        }),
+        dashboard: Some(HttpsConfig {
+            listen: any_port,
+            web: None,
+        }),
         grafana_url: None,
         web_roots: None,
-        ca: CaFiles { cert: dir.join("ca.pem"), key: dir.join("ca.key"), trusted: None },
+        ca: CaFiles {
+            cert: dir.join("ca.pem"),
+            key: dir.join("ca.key"),
+            trusted: None,
+        },
         members: Vec::new(),
         vips: VipConfig {
             v4: Some("127.240.0.0/16".parse().unwrap()),
@@ -144,38 +155,59 @@ impl Federation {
         }
         let bundle = Bundle::new(clusterset.clone(), vec![ca.ca_certificate()], 1, 0);
         let bundles = SharedBundles::new(BundleSet::from_bundles([&bundle]).0);
-        let mut federation = Self { clusterset, ca, servers, bundles, _dir: dir };
+        let mut federation = Self {
+            clusterset,
+            ca,
+            servers,
+            bundles,
+            _dir: dir,
+        };
         if command_set < COMMAND_SET {
             federation.raise_command_set(command_set).await;
             let follower = federation.follower().await;
             federation.servers.remove(follower).node.shutdown().await;
             apps.remove(follower);
         }
-        apps.into_iter().zip(&federation.servers).for_each(|(app, server)| app.run(&server.process));
+        apps.into_iter()
+            .zip(&federation.servers)
+            .for_each(|(app, server)| app.run(&server.process));
         federation.leader().await;
         // Otherwise, this log entry could come between those of a test.
-        federation.wait_for_state(|state| state.command_set() == command_set).await;
+        federation
+            .wait_for_state(|state| state.command_set() == command_set)
+            .await;
         federation
     }
 
     pub(crate) async fn raise_command_set(&self, to: u32) {
-        let raise =
-            async || self.servers[0].node.propose(vec![Command::RaiseCommandSet { to }]).await.is_ok();
+        let raise = async || {
+            self.servers[0]
+                .node
+                .propose(vec![Command::RaiseCommandSet { to }])
+                .await
+                .is_ok()
+        };
         eventually(LONG, raise).await.unwrap();
     }
 
     /// Waits until the state of each server fulfills `condition`.
     pub(crate) async fn wait_for_state(&self, condition: impl Fn(&State) -> bool) {
         let is_reached = |server: &RunningServer| server.node.read(|state, _| condition(state));
-        eventually(LONG, async || self.servers.iter().all(is_reached)).await.unwrap();
+        eventually(LONG, async || self.servers.iter().all(is_reached))
+            .await
+            .unwrap();
     }
 
     /// The index of the leader, once all servers agree on it.
     pub(crate) async fn leader(&self) -> usize {
         let find_leader = async || {
-            let leader = self.servers.iter().position(|s| s.node.leadership().borrow().is_leader())?;
-            let agrees =
-                |s: &RunningServer| s.node.leadership().borrow().leader == Some(self.servers[leader].id);
+            let leader = self
+                .servers
+                .iter()
+                .position(|s| s.node.leadership().borrow().is_leader())?;
+            let agrees = |s: &RunningServer| {
+                s.node.leadership().borrow().leader == Some(self.servers[leader].id)
+            };
             self.servers.iter().all(agrees).then_some(leader)
         };
         eventually(LONG, find_leader).await.unwrap()
@@ -189,7 +221,9 @@ impl Federation {
     pub(crate) fn identity(&self, id: &SpiffeId) -> SharedIdentity {
         let key = PrivateKey::generate().unwrap();
         let csr = verify_csr(&key.csr().unwrap().0).unwrap();
-        SharedIdentity::new(Identity::new(self.ca.issue(&csr, id, lifetime()).unwrap(), &key).unwrap())
+        SharedIdentity::new(
+            Identity::new(self.ca.issue(&csr, id, lifetime()).unwrap(), &key).unwrap(),
+        )
     }
 
     pub(crate) fn channel(&self, server: usize, identity: Option<SharedIdentity>) -> Channel {
@@ -197,10 +231,20 @@ impl Federation {
     }
 
     pub(crate) fn channel_to(&self, address: &str, identity: Option<SharedIdentity>) -> Channel {
-        let authorize = Arc::new(FederationServers { clusterset: Some(self.clusterset.clone()) });
-        let server_is = ServerAuth::Bundles { bundles: self.bundles.clone(), authorize };
+        let authorize = Arc::new(FederationServers {
+            clusterset: Some(self.clusterset.clone()),
+        });
+        let server_is = ServerAuth::Bundles {
+            bundles: self.bundles.clone(),
+            authorize,
+        };
         let alpn = vec![b"h2".to_vec()];
-        let tls = client_config(ClientTls { identity, server: server_is, alpn }).unwrap();
+        let tls = client_config(ClientTls {
+            identity,
+            server: server_is,
+            alpn,
+        })
+        .unwrap();
         let name = ServerName::try_from("server").unwrap();
         connect_tls(address.to_owned(), tls, name)
     }
@@ -221,23 +265,45 @@ impl Federation {
     }
 
     pub(crate) async fn token(&self, cluster: &str) -> JoinTokenText {
-        let request =
-            wire::CreateTokenRequest { cluster: cluster.to_owned(), ttl_seconds: 60, ..Default::default() };
-        let created = self.admin(self.follower().await).create_token(request).await.unwrap().into_inner();
+        let request = wire::CreateTokenRequest {
+            cluster: cluster.to_owned(),
+            ttl_seconds: 60,
+            ..Default::default()
+        };
+        let created = self
+            .admin(self.follower().await)
+            .create_token(request)
+            .await
+            .unwrap()
+            .into_inner();
         created.token.parse().unwrap()
     }
 
     pub(crate) async fn stop(self) {
-        for RunningServer { trigger, process, node, .. } in self.servers {
+        for RunningServer {
+            trigger,
+            process,
+            node,
+            ..
+        } in self.servers
+        {
             let tasks = process.tasks.clone();
             drop(process);
             trigger.drain(Duration::from_secs(10)).await;
-            assert_eq!(tasks.stop(Duration::from_secs(5)).await, 0, "tasks of {node:?} did not stop");
+            assert_eq!(
+                tasks.stop(Duration::from_secs(5)).await,
+                0,
+                "tasks of {node:?} did not stop"
+            );
         }
     }
 }
 
-pub(crate) fn join_request(token: &JoinTokenText, cluster: &str, key: &PrivateKey) -> wire::JoinRequest {
+pub(crate) fn join_request(
+    token: &JoinTokenText,
+    cluster: &str,
+    key: &PrivateKey,
+) -> wire::JoinRequest {
     wire::JoinRequest {
         token_secret: token.secret_text().to_string(),
         cluster: cluster.to_owned(),
@@ -246,7 +312,11 @@ pub(crate) fn join_request(token: &JoinTokenText, cluster: &str, key: &PrivateKe
 }
 
 pub(crate) fn identity_from(answer: &wire::JoinResponse, key: &PrivateKey) -> Identity {
-    let chain = answer.chain.iter().map(|der| CertificateDer::from(der.clone())).collect();
+    let chain = answer
+        .chain
+        .iter()
+        .map(|der| CertificateDer::from(der.clone()))
+        .collect();
     Identity::new(chain, key).unwrap()
 }
 
@@ -270,7 +340,10 @@ pub(crate) fn hello(cluster: &str, instance_digit: char) -> wire::Registration {
 }
 
 pub(crate) fn service(name: &str) -> wire::ServiceId {
-    wire::ServiceId { namespace: "demo".to_owned(), name: name.to_owned() }
+    wire::ServiceId {
+        namespace: "demo".to_owned(),
+        name: name.to_owned(),
+    }
 }
 
 /// An export of TCP port 80, visible to `scope`, or to all clusters if it is empty.
@@ -278,9 +351,9 @@ pub(crate) fn export(name: &str, generation: u64, scope: &[ClusterId]) -> wire::
     use wire::export::{Mtls, Scope};
     let scope = match scope {
         [] => Scope::All(wire::AllClusters {}),
-        named => {
-            Scope::Clusters(wire::ClusterList { clusters: named.iter().map(ToString::to_string).collect() })
-        }
+        named => Scope::Clusters(wire::ClusterList {
+            clusters: named.iter().map(ToString::to_string).collect(),
+        }),
     };
     wire::Export {
         service: Some(service(name)),
@@ -294,7 +367,11 @@ pub(crate) fn export(name: &str, generation: u64, scope: &[ClusterId]) -> wire::
         }],
         scope: Some(scope),
         mtls: Some(Mtls::Gateway(wire::GatewayMtls {})),
-        localities: vec![wire::Locality { zone: String::new(), ready: 1, total: 1 }],
+        localities: vec![wire::Locality {
+            zone: String::new(),
+            ready: 1,
+            total: 1,
+        }],
         ..wire::Export::default()
     }
 }

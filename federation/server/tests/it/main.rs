@@ -1,5 +1,9 @@
 //! Integration tests of the server: three servers in one process over real TLS, and the binary itself.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed test may panic")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a failed test may panic"
+)]
 
 mod authorization;
 mod browser;

@@ -32,7 +32,10 @@ fn run(dir: &Path, extra: &[&str], change: impl FnOnce(String) -> String) -> (i3
         .args(extra)
         .output()
         .unwrap();
-    (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
+    (
+        output.status.code().unwrap(),
+        String::from_utf8(output.stderr).unwrap(),
+    )
 }
 
 #[test]
@@ -40,7 +43,11 @@ fn invalid_configuration_exits_with_64_and_location() {
     let dir = tempfile::tempdir().unwrap();
     let cases: [(&str, &str, &str); 4] = [
         ("data_dir", "datadir", "server.toml:3:1: `datadir`"),
-        ("id = 1\nclu", "id = 2\nclu", "this server, 2, is not listed"),
+        (
+            "id = 1\nclu",
+            "id = 2\nclu",
+            "this server, 2, is not listed",
+        ),
         (
             "clusterset = \"lab\"",
             "clusterset = \"prod\"",
@@ -68,7 +75,10 @@ fn port_in_use_exits_with_69() {
     let address = held.local_addr().unwrap().to_string();
     for key in ["api_listen", "raft_listen", "http_listen"] {
         let taken = |text: String| {
-            text.replace(&format!("{key} = \"127.0.0.1:0\""), &format!("{key} = \"{address}\""))
+            text.replace(
+                &format!("{key} = \"127.0.0.1:0\""),
+                &format!("{key} = \"{address}\""),
+            )
         };
         let (code, stderr) = run(dir.path(), &[], taken);
         assert_eq!(code, 69, "{key}: {stderr}");
@@ -79,8 +89,14 @@ fn port_in_use_exits_with_69() {
 #[test]
 fn unusable_data_directory_exits_with_74_and_is_unchanged() {
     let cases = [
-        ("format 1\nclusterset prod\nserver 1\n", "belongs to server 1 of clusterset prod"),
-        ("format 1\nclusterset lab\nserver 2\n", "belongs to server 2 of clusterset lab"),
+        (
+            "format 1\nclusterset prod\nserver 1\n",
+            "belongs to server 1 of clusterset prod",
+        ),
+        (
+            "format 1\nclusterset lab\nserver 2\n",
+            "belongs to server 2 of clusterset lab",
+        ),
         ("format 7\n", "has format 7"),
         ("format 1\nclusterset lab\nserver 1\n", "has lost its log"),
     ];

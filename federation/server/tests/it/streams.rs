@@ -20,17 +20,34 @@ pub(crate) struct Publisher {
 impl Publisher {
     pub(crate) async fn open(mut agent: FederationClient<Channel>) -> Result<Self, Status> {
         let (requests, stream) = mpsc::channel(64);
-        let responses = agent.publish(ReceiverStream::new(stream)).await?.into_inner();
-        Ok(Self { requests, responses })
+        let responses = agent
+            .publish(ReceiverStream::new(stream))
+            .await?
+            .into_inner();
+        Ok(Self {
+            requests,
+            responses,
+        })
     }
 
     pub(crate) async fn send(&self, message: wire::publish_request::Message) {
         // A closed stream is reported by the next response.
-        let _ = self.requests.send(wire::PublishRequest { message: Some(message) }).await;
+        let _ = self
+            .requests
+            .send(wire::PublishRequest {
+                message: Some(message),
+            })
+            .await;
     }
 
-    pub(crate) async fn next_response(&mut self) -> Result<wire::publish_response::Message, Status> {
-        let response = self.responses.message().await?.ok_or_else(|| Status::aborted("the stream ended"))?;
+    pub(crate) async fn next_response(
+        &mut self,
+    ) -> Result<wire::publish_response::Message, Status> {
+        let response = self
+            .responses
+            .message()
+            .await?
+            .ok_or_else(|| Status::aborted("the stream ended"))?;
         Ok(response.message.unwrap())
     }
 
@@ -79,13 +96,22 @@ impl Watcher {
             accepts_patches: true,
         };
         let stream = agent.watch(request).await?.into_inner();
-        Ok(Self { stream, view: resume, snapshots: 0, received_keys: BTreeSet::new() })
+        Ok(Self {
+            stream,
+            view: resume,
+            snapshots: 0,
+            received_keys: BTreeSet::new(),
+        })
     }
 
     /// Processes all messages up to the next `Progress`.
     pub(crate) async fn next_progress(&mut self) -> Result<(), Status> {
         loop {
-            let message = self.stream.message().await?.ok_or_else(|| Status::aborted("the stream ended"))?;
+            let message = self
+                .stream
+                .message()
+                .await?
+                .ok_or_else(|| Status::aborted("the stream ended"))?;
             match message.message.unwrap() {
                 Message::SnapshotBegin(_) => {
                     self.snapshots += 1;
@@ -125,6 +151,10 @@ impl Watcher {
     /// The exporters of each service name.
     pub(crate) fn exports(&self) -> BTreeMap<String, Vec<String>> {
         let names = |by: &Exporters| by.keys().map(ToString::to_string).collect();
-        self.view.exports.iter().map(|(service, by)| (service.name.to_string(), names(by))).collect()
+        self.view
+            .exports
+            .iter()
+            .map(|(service, by)| (service.name.to_string(), names(by)))
+            .collect()
     }
 }

@@ -9,14 +9,22 @@ fn bundle(domain: &str, authorities: Vec<CaCertificate>) -> Bundle {
 
 fn ca(domain: &str) -> CaCertificate {
     let lifetime = Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600));
-    DomainCa::create(&domain.parse().unwrap(), lifetime).unwrap().ca_certificate()
+    DomainCa::create(&domain.parse().unwrap(), lifetime)
+        .unwrap()
+        .ca_certificate()
 }
 
 #[test]
 fn invalid_ca_certificates_are_reported_and_skipped() {
     let self_signed_leaf = {
         let key = rcgen::KeyPair::generate().unwrap();
-        CaCertificate(rcgen::CertificateParams::default().self_signed(&key).unwrap().der().to_vec())
+        CaCertificate(
+            rcgen::CertificateParams::default()
+                .self_signed(&key)
+                .unwrap()
+                .der()
+                .to_vec(),
+        )
     };
     let cases = [
         (CaCertificate(vec![]), BundleError::Malformed),
@@ -40,7 +48,10 @@ fn invalid_ca_certificates_are_reported_and_skipped() {
 fn empty_bundle_makes_trust_domain_known() {
     let (set, problems) = BundleSet::from_bundles([&bundle("east.lab", vec![])]);
     assert!(problems.is_empty());
-    assert_eq!(set.get(&"east.lab".parse().unwrap()).map(<[_]>::len), Some(0));
+    assert_eq!(
+        set.get(&"east.lab".parse().unwrap()).map(<[_]>::len),
+        Some(0)
+    );
     assert!(set.get(&"west.lab".parse().unwrap()).is_none());
 }
 
@@ -49,7 +60,10 @@ fn second_bundle_of_trust_domain_is_ignored() {
     let first = bundle("east.lab", vec![ca("east.lab")]);
     let second = bundle("east.lab", vec![ca("east.lab"), ca("east.lab")]);
     let (set, problems) = BundleSet::from_bundles([&first, &second]);
-    assert_eq!(problems, [(first.trust_domain.clone(), BundleError::Duplicate)]);
+    assert_eq!(
+        problems,
+        [(first.trust_domain.clone(), BundleError::Duplicate)]
+    );
     assert_eq!(set.get(&first.trust_domain).unwrap().len(), 1);
 }
 
@@ -58,7 +72,13 @@ fn bundle_with_too_many_cas_is_not_used() {
     let ca = ca("east.lab");
     let flood = bundle("east.lab", vec![ca; MAX_CA_CERTIFICATES + 1]);
     let (set, problems) = BundleSet::from_bundles([&flood]);
-    assert_eq!(problems, [(flood.trust_domain.clone(), BundleError::TooMany(MAX_CA_CERTIFICATES + 1))]);
+    assert_eq!(
+        problems,
+        [(
+            flood.trust_domain.clone(),
+            BundleError::TooMany(MAX_CA_CERTIFICATES + 1)
+        )]
+    );
     assert_eq!(set.get(&flood.trust_domain).map(<[_]>::len), Some(0));
 }
 
@@ -89,13 +109,23 @@ fn bundle_round_trips_through_pem() {
 #[test]
 fn pem_domain_requires_agreement_of_all_cas() {
     let pem = |domains: &[&str]| {
-        bundle_to_pem(&bundle("east.lab", domains.iter().map(|domain| ca(domain)).collect()))
+        bundle_to_pem(&bundle(
+            "east.lab",
+            domains.iter().map(|domain| ca(domain)).collect(),
+        ))
     };
     let east: TrustDomain = "east.lab".parse().unwrap();
-    assert_eq!(domain_in_pem(&pem(&["east.lab", "east.lab"])).unwrap(), Some(east));
-    assert_eq!(domain_in_pem(&pem(&["east.lab", "west.lab"])).unwrap(), None);
-    let nameless =
-        rcgen::CertificateParams::default().self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+    assert_eq!(
+        domain_in_pem(&pem(&["east.lab", "east.lab"])).unwrap(),
+        Some(east)
+    );
+    assert_eq!(
+        domain_in_pem(&pem(&["east.lab", "west.lab"])).unwrap(),
+        None
+    );
+    let nameless = rcgen::CertificateParams::default()
+        .self_signed(&rcgen::KeyPair::generate().unwrap())
+        .unwrap();
     let nameless = bundle("east.lab", vec![CaCertificate(nameless.der().to_vec())]);
     assert_eq!(domain_in_pem(&bundle_to_pem(&nameless)).unwrap(), None);
     assert!(domain_in_pem("nothing").is_err());
@@ -119,18 +149,32 @@ fn revocation_closes_connections_and_rotation_does_not() {
     assert_eq!((&peer.id, peer.ca_id), (&id, ca.id()));
 
     let replaced = bundle("east.lab", vec![other.ca_certificate()]);
-    let rotated = Bundle { retired: [ca.id()].into(), ..replaced.clone() };
-    let revoked = |what| Bundle { revoked: [what].into(), ..plain.clone() };
+    let rotated = Bundle {
+        retired: [ca.id()].into(),
+        ..replaced.clone()
+    };
+    let revoked = |what| Bundle {
+        revoked: [what].into(),
+        ..plain.clone()
+    };
     let by_id = revoked(Revoked::Identity(id));
     let by_serial = revoked(Revoked::Certificate(peer.serial.clone()));
-    let another = revoked(Revoked::Identity("spiffe://east.lab/ns/demo/sa/other".parse().unwrap()));
+    let another = revoked(Revoked::Identity(
+        "spiffe://east.lab/ns/demo/sa/other".parse().unwrap(),
+    ));
     // The next bundle, then whether it accepts new handshakes, existing connections, and relayed connections.
     let cases = [
         ("the same", &plain, true, true, true),
         ("replaced at once", &replaced, false, false, false),
         ("rotated out", &rotated, false, true, true),
         ("its id is revoked", &by_id, false, false, false),
-        ("its certificate is revoked", &by_serial, false, false, false),
+        (
+            "its certificate is revoked",
+            &by_serial,
+            false,
+            false,
+            false,
+        ),
         ("another id is revoked", &another, true, true, false),
     ];
     for (name, next, new, live, unseen) in cases {
@@ -143,7 +187,11 @@ fn revocation_closes_connections_and_rotation_does_not() {
         assert_eq!(seen, (new, live, unseen), "{name}");
     }
     assert!(
-        !BundleSet::default().still_trusts(&peer) && BundleSet::default().withdraws_trust_of(&set(&plain))
+        !BundleSet::default().still_trusts(&peer)
+            && BundleSet::default().withdraws_trust_of(&set(&plain))
     );
-    assert_eq!(identity.verify(&set(&by_id), now), Err(crate::PeerError::Revoked));
+    assert_eq!(
+        identity.verify(&set(&by_id), now),
+        Err(crate::PeerError::Revoked)
+    );
 }

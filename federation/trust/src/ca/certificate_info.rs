@@ -85,7 +85,9 @@ pub struct CertificateInfo {
 /// When the certificate is malformed.
 pub fn inspect(der: &CertificateDer<'_>, now: SystemTime) -> Result<CertificateInfo, CaProblem> {
     let certificate = parse_certificate(der).map_err(|_| CaProblem::Malformed)?;
-    let constraints = certificate.basic_constraints().map_err(|_| CaProblem::Malformed)?;
+    let constraints = certificate
+        .basic_constraints()
+        .map_err(|_| CaProblem::Malformed)?;
     let kind = if !constraints.is_some_and(|c| c.value.ca) {
         CertificateKind::Leaf
     } else if signature::signed_by(&certificate, &certificate) {
@@ -95,10 +97,15 @@ pub fn inspect(der: &CertificateDer<'_>, now: SystemTime) -> Result<CertificateI
     };
     let lifetime = validity(&certificate);
     let mut warnings: Vec<CertificateWarning> = match kind {
-        CertificateKind::Leaf => Svid::parse(der).err().map(CertificateWarning::Leaf).into_iter().collect(),
-        CertificateKind::Root | CertificateKind::Intermediate => {
-            chain::problems(&certificate).into_iter().map(CertificateWarning::Ca).collect()
-        }
+        CertificateKind::Leaf => Svid::parse(der)
+            .err()
+            .map(CertificateWarning::Leaf)
+            .into_iter()
+            .collect(),
+        CertificateKind::Root | CertificateKind::Intermediate => chain::problems(&certificate)
+            .into_iter()
+            .map(CertificateWarning::Ca)
+            .collect(),
     };
     let seconds = unix_seconds(now);
     if seconds < lifetime.not_before {
@@ -113,12 +120,20 @@ pub fn inspect(der: &CertificateDer<'_>, now: SystemTime) -> Result<CertificateI
         kind,
         subject: certificate.subject().to_string(),
         issuer: certificate.issuer().to_string(),
-        uris: uri_names(&certificate).unwrap_or_default().into_iter().map(str::to_owned).collect(),
+        uris: uri_names(&certificate)
+            .unwrap_or_default()
+            .into_iter()
+            .map(str::to_owned)
+            .collect(),
         lifetime,
         key: key_kind::describe(certificate.public_key()).0,
         serial: hex::encode(certificate.raw_serial()),
         sha256: hex::encode(Sha256::digest(der)),
-        ca_id: if kind == CertificateKind::Leaf { None } else { anchor.map(|anchor| ca_id(&anchor)) },
+        ca_id: if kind == CertificateKind::Leaf {
+            None
+        } else {
+            anchor.map(|anchor| ca_id(&anchor))
+        },
         path_len: chain::path_len(&certificate),
         warnings,
     })

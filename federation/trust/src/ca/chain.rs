@@ -57,7 +57,8 @@ impl CaChain {
         }
         let mut parsed = Vec::new();
         for (at, der) in std::iter::once(&ca).chain(&issuers).enumerate() {
-            let certificate = parse_certificate(der).map_err(|_| fault(at + 1, CaProblem::Malformed))?;
+            let certificate =
+                parse_certificate(der).map_err(|_| fault(at + 1, CaProblem::Malformed))?;
             if let Some(problem) = problems(&certificate).into_iter().next() {
                 return Err(fault(at + 1, problem));
             }
@@ -77,9 +78,15 @@ impl CaChain {
                 return Err(fault(at + 2, CaProblem::PathLength { allowed, below }));
             }
         }
-        let rooted = parsed.last().is_some_and(|last| signature::signed_by(last, last));
+        let rooted = parsed
+            .last()
+            .is_some_and(|last| signature::signed_by(last, last));
         drop(parsed);
-        Ok(Self { ca, issuers, rooted })
+        Ok(Self {
+            ca,
+            issuers,
+            rooted,
+        })
     }
 
     /// Appends the issuers that `others` contains, up to the root. Some tools, such as cert-manager, save there only the
@@ -87,8 +94,14 @@ impl CaChain {
     ///
     /// # Errors
     /// When no certificate of `others` belongs to this chain.
-    pub fn complete_with(mut self, others: &[CertificateDer<'static>]) -> Result<Self, CaChainError> {
-        let unrelated = CaChainError { number: 2 + self.issuers.len(), problem: CaProblem::Unrelated };
+    pub fn complete_with(
+        mut self,
+        others: &[CertificateDer<'static>],
+    ) -> Result<Self, CaChainError> {
+        let unrelated = CaChainError {
+            number: 2 + self.issuers.len(),
+            problem: CaProblem::Unrelated,
+        };
         let mut related = self.certificates().any(|own| others.contains(own));
         while self.root().is_none() {
             let with = |issuer: &CertificateDer<'static>| {
@@ -97,7 +110,9 @@ impl CaChain {
                     .ok()
                     .filter(|longer| longer.issuers.len() > self.issuers.len())
             };
-            let Some(longer) = others.iter().find_map(with) else { break };
+            let Some(longer) = others.iter().find_map(with) else {
+                break;
+            };
             (self, related) = (longer, true);
         }
         if related { Ok(self) } else { Err(unrelated) }
@@ -135,9 +150,10 @@ impl CaChain {
         let mut names = uri_names(&certificate).unwrap_or_default().into_iter();
         match names.find(|uri| trust_domain_of(uri).as_ref() != Some(domain)) {
             None => Ok(()),
-            Some(found) => {
-                Err(fault(CaProblem::OtherDomain { found: found.to_owned(), wanted: domain.clone() }))
-            }
+            Some(found) => Err(fault(CaProblem::OtherDomain {
+                found: found.to_owned(),
+                wanted: domain.clone(),
+            })),
         }
     }
 
@@ -148,7 +164,10 @@ impl CaChain {
     pub fn check_validity(&self, now: SystemTime) -> Result<(), CaChainError> {
         let now = unix_seconds(now);
         for (at, der) in self.certificates().enumerate() {
-            let fault = |problem| CaChainError { number: at + 1, problem };
+            let fault = |problem| CaChainError {
+                number: at + 1,
+                problem,
+            };
             let certificate = parse_certificate(der).map_err(|_| fault(CaProblem::Malformed))?;
             let lifetime = validity(&certificate);
             if now < lifetime.not_before {
@@ -192,9 +211,11 @@ pub(crate) fn path_len(certificate: &X509Certificate<'_>) -> Option<u32> {
 /// Reasons why the certificate cannot be used as a CA, apart from its position and dates.
 pub(super) fn problems(certificate: &X509Certificate<'_>) -> Vec<CaProblem> {
     let mut found = Vec::new();
-    let (Ok(constraints), Ok(usage), Ok(names)) =
-        (certificate.basic_constraints(), certificate.key_usage(), uri_names(certificate))
-    else {
+    let (Ok(constraints), Ok(usage), Ok(names)) = (
+        certificate.basic_constraints(),
+        certificate.key_usage(),
+        uri_names(certificate),
+    ) else {
         return vec![CaProblem::Malformed];
     };
     if !constraints.is_some_and(|c| c.value.ca) {
@@ -209,7 +230,10 @@ pub(super) fn problems(certificate: &X509Certificate<'_>) -> Vec<CaProblem> {
     if let Some(hash) = signature::weak(certificate) {
         found.push(CaProblem::Signature(hash.to_owned()));
     }
-    let wrong = names.iter().find(|uri| trust_domain_of(uri).is_none()).or_else(|| names.get(1));
+    let wrong = names
+        .iter()
+        .find(|uri| trust_domain_of(uri).is_none())
+        .or_else(|| names.get(1));
     if let Some(uri) = wrong
         && !found.contains(&CaProblem::NotCa)
     {

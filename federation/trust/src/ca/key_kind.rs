@@ -41,13 +41,20 @@ impl FromStr for KeyKind {
     type Err = InvalidKeyKind;
 
     fn from_str(text: &str) -> Result<Self, InvalidKeyKind> {
-        NAMES.iter().find(|(_, name)| *name == text).map(|(kind, _)| *kind).ok_or(InvalidKeyKind)
+        NAMES
+            .iter()
+            .find(|(_, name)| *name == text)
+            .map(|(kind, _)| *kind)
+            .ok_or(InvalidKeyKind)
     }
 }
 
 impl fmt::Display for KeyKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = NAMES.iter().find(|(kind, _)| kind == self).map_or("", |(_, name)| name);
+        let name = NAMES
+            .iter()
+            .find(|(kind, _)| kind == self)
+            .map_or("", |(_, name)| name);
         f.pad(name)
     }
 }
@@ -60,7 +67,11 @@ pub(super) fn describe(key: &SubjectPublicKeyInfo<'_>) -> (String, bool) {
             (format!("RSA {bits}"), bits >= MIN_RSA_BITS)
         }
         Ok(PublicKey::EC(_)) => {
-            let curve = key.algorithm.parameters.as_ref().and_then(|p| p.as_oid().ok());
+            let curve = key
+                .algorithm
+                .parameters
+                .as_ref()
+                .and_then(|p| p.as_oid().ok());
             match curve {
                 Some(oid) if oid == OID_EC_P256 => ("ECDSA P-256".to_owned(), true),
                 Some(oid) if oid == OID_NIST_EC_P384 => ("ECDSA P-384".to_owned(), true),
@@ -68,7 +79,10 @@ pub(super) fn describe(key: &SubjectPublicKeyInfo<'_>) -> (String, bool) {
                 None => ("ECDSA on a curve of its own".to_owned(), false),
             }
         }
-        _ => (format!("a key of the kind {}", key.algorithm.algorithm), false),
+        _ => (
+            format!("a key of the kind {}", key.algorithm.algorithm),
+            false,
+        ),
     }
 }
 

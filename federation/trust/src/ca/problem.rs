@@ -22,7 +22,9 @@ pub enum CaProblem {
     #[error("it is not a CA certificate (basic constraints); use the certificate that signed it")]
     NotCa,
     /// Key usage does not include signing certificates.
-    #[error("it cannot sign certificates (key usage lacks keyCertSign); reissue it with that key usage")]
+    #[error(
+        "it cannot sign certificates (key usage lacks keyCertSign); reissue it with that key usage"
+    )]
     NoCertSign,
     /// The key type is not supported, or the key is too short.
     #[error("it has {0}; reissue it with ECDSA P-256 or P-384, or RSA of 2048 bits or more")]
@@ -31,7 +33,9 @@ pub enum CaProblem {
     #[error("it is signed with {0}; reissue it with SHA-256 or better")]
     Signature(String),
     /// It has the SPIFFE id of another trust domain.
-    #[error("it has the URI name {found}; a CA of {wanted} must have spiffe://{wanted} or no URI name")]
+    #[error(
+        "it has the URI name {found}; a CA of {wanted} must have spiffe://{wanted} or no URI name"
+    )]
     OtherDomain {
         /// The URI name of the certificate.
         found: String,
@@ -44,10 +48,14 @@ pub enum CaProblem {
     )]
     Name(String),
     /// The chain is complete, but in the wrong order.
-    #[error("it is in the wrong position; put the CA that signs first, then its issuers, and the root last")]
+    #[error(
+        "it is in the wrong position; put the CA that signs first, then its issuers, and the root last"
+    )]
     Order,
     /// It did not sign the previous certificate.
-    #[error("it did not sign the previous certificate; the file must contain only the CA and its issuers")]
+    #[error(
+        "it did not sign the previous certificate; the file must contain only the CA and its issuers"
+    )]
     Unrelated,
     /// The path length constraint allows fewer CAs below it.
     #[error(
@@ -60,7 +68,9 @@ pub enum CaProblem {
         below: u32,
     },
     /// The chain is too long.
-    #[error("the chain has more than {0} certificates; the file must contain only the CA and its issuers")]
+    #[error(
+        "the chain has more than {0} certificates; the file must contain only the CA and its issuers"
+    )]
     TooMany(usize),
     /// It has expired.
     #[error("it has expired; issue a new one")]

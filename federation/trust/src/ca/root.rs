@@ -30,9 +30,17 @@ impl RootCa {
     pub fn create(kind: KeyKind, lifetime: Lifetime) -> Result<Self, TrustError> {
         let key = PrivateKey::generate_kind(kind)?;
         let params = ca_params("Isthmus Root", key.public_hash(), lifetime, 1)?;
-        let certificate = params.self_signed(&*key.pair()).map_err(TrustError::Issue)?.der().clone();
+        let certificate = params
+            .self_signed(&*key.pair())
+            .map_err(TrustError::Issue)?
+            .der()
+            .clone();
         let chain = CaChain::new(certificate, Vec::new()).map_err(TrustError::Ca)?;
-        Ok(Self { chain, lifetime, key })
+        Ok(Self {
+            chain,
+            lifetime,
+            key,
+        })
     }
 
     /// Loads a CA that can sign other CAs, with its chain.
@@ -49,7 +57,11 @@ impl RootCa {
         key.matches_certificate(chain.ca())?;
         let lifetime = validity(&parsed);
         drop(parsed);
-        Ok(Self { chain, lifetime, key })
+        Ok(Self {
+            chain,
+            lifetime,
+            key,
+        })
     }
 
     /// Creates a CA for `domain` with a new key. Its lifetime is limited by the root's.
@@ -88,15 +100,19 @@ impl RootCa {
         hash: KeyHash,
         lifetime: Lifetime,
     ) -> Result<CaChain, TrustError> {
-        let lifetime = lifetime.within(self.lifetime).ok_or(TrustError::RootExpired)?;
+        let lifetime = lifetime
+            .within(self.lifetime)
+            .ok_or(TrustError::RootExpired)?;
         let mut params = ca_params("Isthmus CA", hash, lifetime, 0)?;
         params.subject_alt_names = vec![uri(format!("spiffe://{domain}"))?];
         params.use_authority_key_identifier_extension = true;
         let pair = self.key.pair();
-        let issuer = Issuer::from_ca_cert_der(self.chain.ca(), &*pair).map_err(TrustError::Issue)?;
+        let issuer =
+            Issuer::from_ca_cert_der(self.chain.ca(), &*pair).map_err(TrustError::Issue)?;
         let certificate = params.signed_by(key, &issuer).map_err(TrustError::Issue)?;
         let certificate = issued_by(self.chain.ca(), &pair, certificate.der())?;
-        CaChain::new(certificate, self.chain.certificates().cloned().collect()).map_err(TrustError::Ca)
+        CaChain::new(certificate, self.chain.certificates().cloned().collect())
+            .map_err(TrustError::Ca)
     }
 
     /// The root's certificate and its chain.
@@ -112,6 +128,8 @@ impl RootCa {
 
 impl fmt::Debug for RootCa {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RootCa").field("lifetime", &self.lifetime).finish_non_exhaustive()
+        f.debug_struct("RootCa")
+            .field("lifetime", &self.lifetime)
+            .finish_non_exhaustive()
     }
 }

@@ -3,7 +3,9 @@
 use rustls_pki_types::CertificateDer;
 use webpki::EndEntityCert;
 use x509_parser::certificate::X509Certificate;
-use x509_parser::oid_registry::{OID_PKCS1_MD5WITHRSAENC, OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA};
+use x509_parser::oid_registry::{
+    OID_PKCS1_MD5WITHRSAENC, OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA,
+};
 
 use crate::provider::provider;
 
@@ -13,11 +15,20 @@ pub(super) fn signed_by(child: &X509Certificate<'_>, parent: &X509Certificate<'_
         return false;
     }
     let der = CertificateDer::from(parent.as_raw());
-    let Ok(parent) = EndEntityCert::try_from(&der) else { return false };
-    let (message, signature) = (child.tbs_certificate.as_ref(), child.signature_value.data.as_ref());
+    let Ok(parent) = EndEntityCert::try_from(&der) else {
+        return false;
+    };
+    let (message, signature) = (
+        child.tbs_certificate.as_ref(),
+        child.signature_value.data.as_ref(),
+    );
     // One identifier can stand for several algorithms, depending on the key type.
     let algorithms = provider().signature_verification_algorithms.all;
-    algorithms.iter().any(|algorithm| parent.verify_signature(*algorithm, message, signature).is_ok())
+    algorithms.iter().any(|algorithm| {
+        parent
+            .verify_signature(*algorithm, message, signature)
+            .is_ok()
+    })
 }
 
 /// ecdsa-with-SHA1 (RFC 5758 section 3.2).
@@ -29,7 +40,8 @@ pub(super) fn weak(certificate: &X509Certificate<'_>) -> Option<&'static str> {
     if *oid == OID_PKCS1_MD5WITHRSAENC {
         return Some("MD5");
     }
-    let sha1 =
-        *oid == OID_PKCS1_SHA1WITHRSA || *oid == OID_SHA1_WITH_RSA || oid.to_id_string() == ECDSA_WITH_SHA1;
+    let sha1 = *oid == OID_PKCS1_SHA1WITHRSA
+        || *oid == OID_SHA1_WITH_RSA
+        || oid.to_id_string() == ECDSA_WITH_SHA1;
     sha1.then_some("SHA-1")
 }

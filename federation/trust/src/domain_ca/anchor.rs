@@ -6,7 +6,9 @@
 
 use std::time::SystemTime;
 
-use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, IsCa, KeyIdMethod, KeyUsagePurpose};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, IsCa, KeyIdMethod, KeyUsagePurpose,
+};
 use rustls_pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;
@@ -32,10 +34,19 @@ impl DomainCa {
             return Ok(own.clone());
         }
         let parsed = parse_certificate(own).map_err(TrustError::Svid)?;
-        let from = unix_seconds(now).saturating_sub(i64::try_from(BACK_DATING.as_secs()).unwrap_or(0));
-        let lifetime = Lifetime { not_before: from, ..self.lifetime };
-        let expired = || TrustError::CaExpired { domain: self.domain.clone() };
-        let (not_before, not_after) = lifetime.within(self.lifetime).ok_or_else(expired)?.dates()?;
+        let from =
+            unix_seconds(now).saturating_sub(i64::try_from(BACK_DATING.as_secs()).unwrap_or(0));
+        let lifetime = Lifetime {
+            not_before: from,
+            ..self.lifetime
+        };
+        let expired = || TrustError::CaExpired {
+            domain: self.domain.clone(),
+        };
+        let (not_before, not_after) = lifetime
+            .within(self.lifetime)
+            .ok_or_else(expired)?
+            .dates()?;
         let mut params = CertificateParams::default();
         params.not_before = not_before;
         params.not_after = not_after;
@@ -54,13 +65,17 @@ impl DomainCa {
         let nameless = params.self_signed(&*key).map_err(TrustError::Issue)?;
         let name = parsed.subject().as_raw();
         let made = with_names(nameless.der(), name, Some(name), &key);
-        made.filter(|made| self.matches_anchor(made)).ok_or(TrustError::Name)
+        made.filter(|made| self.matches_anchor(made))
+            .ok_or(TrustError::Name)
     }
 
     /// Whether certificates of this CA verify against `anchor`: it has the same name and key, and may sign for the
     /// domain.
     pub fn matches_anchor(&self, anchor: &CertificateDer<'static>) -> bool {
-        let (Ok(own), Ok(other)) = (parse_certificate(self.certificate()), parse_certificate(anchor)) else {
+        let (Ok(own), Ok(other)) = (
+            parse_certificate(self.certificate()),
+            parse_certificate(anchor),
+        ) else {
             return false;
         };
         own.subject().as_raw() == other.subject().as_raw()
@@ -71,8 +86,11 @@ impl DomainCa {
 }
 
 fn key_id(certificate: &X509Certificate<'_>) -> Option<Vec<u8>> {
-    certificate.extensions().iter().find_map(|extension| match extension.parsed_extension() {
-        ParsedExtension::SubjectKeyIdentifier(id) => Some(id.0.to_vec()),
-        _ => None,
-    })
+    certificate
+        .extensions()
+        .iter()
+        .find_map(|extension| match extension.parsed_extension() {
+            ParsedExtension::SubjectKeyIdentifier(id) => Some(id.0.to_vec()),
+            _ => None,
+        })
 }

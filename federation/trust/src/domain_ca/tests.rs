@@ -41,9 +41,18 @@ fn leaf_does_not_outlive_ca() {
     let csr = request(&PrivateKey::generate().unwrap());
     let id = "spiffe://east.lab/isthmus/gateway".parse().unwrap();
     let chain = ca.issue(&csr, &id, year()).unwrap();
-    assert_eq!(Svid::parse(&chain[0]).unwrap().lifetime.not_after, ca.lifetime().not_after);
-    let later = Lifetime { not_before: short.not_after + 1, not_after: short.not_after + 9 };
-    assert!(matches!(ca.issue(&csr, &id, later), Err(TrustError::CaExpired { .. })));
+    assert_eq!(
+        Svid::parse(&chain[0]).unwrap().lifetime.not_after,
+        ca.lifetime().not_after
+    );
+    let later = Lifetime {
+        not_before: short.not_after + 1,
+        not_after: short.not_after + 9,
+    };
+    assert!(matches!(
+        ca.issue(&csr, &id, later),
+        Err(TrustError::CaExpired { .. })
+    ));
 }
 
 #[test]
@@ -64,14 +73,26 @@ fn debug_shows_no_key() {
     let ca = DomainCa::create(&domain("east.lab"), year()).unwrap();
     let shown = format!("{ca:?}");
     let secret = ca.key_pem();
-    assert!(secret.lines().filter(|line| !line.starts_with("---")).all(|line| !shown.contains(line)));
+    assert!(
+        secret
+            .lines()
+            .filter(|line| !line.starts_with("---"))
+            .all(|line| !shown.contains(line))
+    );
     assert!(shown.len() < 200, "{shown}");
 }
 
 #[test]
 fn pem_without_certificate_is_rejected() {
     let made = DomainCa::create(&domain("east.lab"), year()).unwrap();
-    for wrong in ["", "-----BEGIN CERTIFICATE-----\n????\n-----END CERTIFICATE-----\n", &made.key_pem()] {
-        assert!(DomainCa::load(&domain("east.lab"), wrong, &made.key_pem()).is_err(), "{wrong}");
+    for wrong in [
+        "",
+        "-----BEGIN CERTIFICATE-----\n????\n-----END CERTIFICATE-----\n",
+        &made.key_pem(),
+    ] {
+        assert!(
+            DomainCa::load(&domain("east.lab"), wrong, &made.key_pem()).is_err(),
+            "{wrong}"
+        );
     }
 }

@@ -38,7 +38,10 @@ impl SharedIdentity {
     }
 
     fn certified_key(&self) -> Option<Arc<CertifiedKey>> {
-        self.0.load().as_ref().map(|identity| identity.certified_key())
+        self.0
+            .load()
+            .as_ref()
+            .map(|identity| identity.certified_key())
     }
 }
 

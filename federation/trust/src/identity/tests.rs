@@ -12,7 +12,8 @@ fn issue(key: &PrivateKey, life: Duration) -> Vec<CertificateDer<'static>> {
     let ca = DomainCa::create(&domain, ten_years).unwrap();
     let id = "spiffe://east.lab/isthmus/gateway".parse().unwrap();
     let csr = verify_csr(&key.csr().unwrap().0).unwrap();
-    ca.issue(&csr, &id, Lifetime::starting_at(now, life)).unwrap()
+    ca.issue(&csr, &id, Lifetime::starting_at(now, life))
+        .unwrap()
 }
 
 #[test]
@@ -30,7 +31,10 @@ fn identity_is_renewed_after_half_of_lifetime() {
     let key = PrivateKey::generate().unwrap();
     for lifetime in [Duration::from_secs(86_400), Duration::from_secs(120)] {
         let identity = Identity::new(issue(&key, lifetime), &key).unwrap();
-        assert_eq!(identity.not_before() + BACK_DATING + lifetime, identity.not_after());
+        assert_eq!(
+            identity.not_before() + BACK_DATING + lifetime,
+            identity.not_after()
+        );
         assert_eq!(identity.renew_at() + lifetime / 2, identity.not_after());
     }
 }
@@ -40,9 +44,18 @@ fn identity_rejects_wrong_key_and_ca_certificate() {
     let key = PrivateKey::generate().unwrap();
     let chain = issue(&key, Duration::from_secs(600));
     let other = PrivateKey::generate().unwrap();
-    assert!(matches!(Identity::new(chain.clone(), &other), Err(TrustError::KeyMismatch(_))));
-    assert!(matches!(Identity::new(vec![], &key), Err(TrustError::NoCertificate)));
-    assert!(matches!(Identity::new(chain[1..].to_vec(), &key), Err(TrustError::Svid(_))));
+    assert!(matches!(
+        Identity::new(chain.clone(), &other),
+        Err(TrustError::KeyMismatch(_))
+    ));
+    assert!(matches!(
+        Identity::new(vec![], &key),
+        Err(TrustError::NoCertificate)
+    ));
+    assert!(matches!(
+        Identity::new(chain[1..].to_vec(), &key),
+        Err(TrustError::Svid(_))
+    ));
 }
 
 #[test]
@@ -52,6 +65,11 @@ fn debug_shows_id_but_no_key() {
     let shown = format!("{identity:?} {:?}", SharedIdentity::new(identity.clone()));
     assert!(shown.contains("spiffe://east.lab/isthmus/gateway"));
     let secret = identity.to_pem().1;
-    assert!(secret.lines().filter(|line| !line.starts_with("---")).all(|line| !shown.contains(line)));
+    assert!(
+        secret
+            .lines()
+            .filter(|line| !line.starts_with("---"))
+            .all(|line| !shown.contains(line))
+    );
     assert!(!shown.contains("["), "no bytes are listed: {shown}");
 }

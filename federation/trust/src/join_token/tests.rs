@@ -9,20 +9,38 @@ fn token() -> JoinTokenText {
 #[test]
 fn token_text_has_documented_format() {
     let text = token().to_string();
-    let expected = format!("isthmus1.east.{}.{}", URL_SAFE_NO_PAD.encode([7; 32]), "ab".repeat(32));
+    let expected = format!(
+        "isthmus1.east.{}.{}",
+        URL_SAFE_NO_PAD.encode([7; 32]),
+        "ab".repeat(32)
+    );
     assert_eq!(text, expected);
     let (begin, end) = text.split_at(80);
-    for stored in [format!("{text}\n"), format!("\u{feff}{text}"), format!("  {begin}\r\n  {end}\r\n")] {
-        assert_eq!(stored.parse::<JoinTokenText>().unwrap(), token(), "{stored:?}");
+    for stored in [
+        format!("{text}\n"),
+        format!("\u{feff}{text}"),
+        format!("  {begin}\r\n  {end}\r\n"),
+    ] {
+        assert_eq!(
+            stored.parse::<JoinTokenText>().unwrap(),
+            token(),
+            "{stored:?}"
+        );
     }
 }
 
 #[test]
 fn received_secret_has_stored_hash() {
     let token = token();
-    assert_eq!(secret_hash_of(&token.secret_text()).unwrap(), token.secret_hash());
+    assert_eq!(
+        secret_hash_of(&token.secret_text()).unwrap(),
+        token.secret_hash()
+    );
     assert_eq!(secret_hash_of("short"), Err(InvalidJoinToken::Secret));
-    assert_eq!(secret_hash_of(&"A".repeat(100_000)), Err(InvalidJoinToken::Secret));
+    assert_eq!(
+        secret_hash_of(&"A".repeat(100_000)),
+        Err(InvalidJoinToken::Secret)
+    );
 }
 
 #[test]
@@ -39,19 +57,53 @@ fn error_names_invalid_part() {
     let hash = "ab".repeat(32);
     let cases = [
         (String::new(), "join token does not start with isthmus1."),
-        (format!("isthmus2.east.{secret}.{hash}"), "join token does not start with isthmus1."),
-        (format!("isthmus1.east.{secret}.{}", "ab".repeat(200)), "join token does not start with isthmus1."),
-        (format!("isthmus1.east.{secret}"), "join token does not have four parts"),
-        (format!("isthmus1.east.{secret}.{hash}.x"), "join token does not have four parts"),
-        (format!("isthmus1.East.{secret}.{hash}"), "join token has an invalid cluster"),
-        (format!("isthmus1..{secret}.{hash}"), "join token has an invalid cluster"),
-        (format!("isthmus1.east.{secret}=.{hash}"), "join token has an invalid secret"),
-        (format!("isthmus1.east.AAAA.{hash}"), "join token has an invalid secret"),
-        (format!("isthmus1.east.{secret}.{}", &hash[2..]), "join token has an invalid CA hash"),
-        (format!("isthmus1.east.{secret}.{}", hash.to_uppercase()), "join token has an invalid CA hash"),
+        (
+            format!("isthmus2.east.{secret}.{hash}"),
+            "join token does not start with isthmus1.",
+        ),
+        (
+            format!("isthmus1.east.{secret}.{}", "ab".repeat(200)),
+            "join token does not start with isthmus1.",
+        ),
+        (
+            format!("isthmus1.east.{secret}"),
+            "join token does not have four parts",
+        ),
+        (
+            format!("isthmus1.east.{secret}.{hash}.x"),
+            "join token does not have four parts",
+        ),
+        (
+            format!("isthmus1.East.{secret}.{hash}"),
+            "join token has an invalid cluster",
+        ),
+        (
+            format!("isthmus1..{secret}.{hash}"),
+            "join token has an invalid cluster",
+        ),
+        (
+            format!("isthmus1.east.{secret}=.{hash}"),
+            "join token has an invalid secret",
+        ),
+        (
+            format!("isthmus1.east.AAAA.{hash}"),
+            "join token has an invalid secret",
+        ),
+        (
+            format!("isthmus1.east.{secret}.{}", &hash[2..]),
+            "join token has an invalid CA hash",
+        ),
+        (
+            format!("isthmus1.east.{secret}.{}", hash.to_uppercase()),
+            "join token has an invalid CA hash",
+        ),
     ];
     for (text, expected) in cases {
-        assert_eq!(text.parse::<JoinTokenText>().unwrap_err().to_string(), expected, "{text}");
+        assert_eq!(
+            text.parse::<JoinTokenText>().unwrap_err().to_string(),
+            expected,
+            "{text}"
+        );
     }
 }
 

@@ -10,11 +10,19 @@ fn east() -> TrustDomain {
 }
 
 fn year() -> Lifetime {
-    Lifetime { not_before: 1_800_000_000, not_after: 1_831_536_000 }
+    Lifetime {
+        not_before: 1_800_000_000,
+        not_after: 1_831_536_000,
+    }
 }
 
 fn bundle(authorities: &[&DomainCa]) -> Bundle {
-    Bundle::new(east(), authorities.iter().map(|ca| ca.ca_certificate()).collect(), 7, 300)
+    Bundle::new(
+        east(),
+        authorities.iter().map(|ca| ca.ca_certificate()).collect(),
+        7,
+        300,
+    )
 }
 
 fn ca() -> DomainCa {
@@ -42,11 +50,20 @@ fn jwks_follows_spiffe_format() {
     assert_eq!(document["spiffe_sequence"], 7);
     assert_eq!(document["spiffe_refresh_hint"], 300);
     let key = &document["keys"][0];
-    assert_eq!((&key["kty"], &key["use"], &key["crv"]), (&json!("EC"), &json!("x509-svid"), &json!("P-256")));
+    assert_eq!(
+        (&key["kty"], &key["use"], &key["crv"]),
+        (&json!("EC"), &json!("x509-svid"), &json!("P-256"))
+    );
     assert_eq!(key["x5c"], json!([x5c(&ca)]));
     assert!(key.get("kid").is_none());
     for coordinate in ["x", "y"] {
-        assert_eq!(URL_SAFE_NO_PAD.decode(key[coordinate].as_str().unwrap()).unwrap().len(), 32);
+        assert_eq!(
+            URL_SAFE_NO_PAD
+                .decode(key[coordinate].as_str().unwrap())
+                .unwrap()
+                .len(),
+            32
+        );
     }
 }
 
@@ -68,14 +85,24 @@ fn unknown_keys_are_ignored() {
 #[test]
 fn invalid_bundle_is_rejected() {
     let west = DomainCa::create(&"west.lab".parse().unwrap(), year()).unwrap();
-    let entry = |x5c: &str| json!({"keys": [{"kty": "EC", "use": "x509-svid", "x5c": [x5c]}]}).to_string();
-    assert!(matches!(from_jwks(&east(), &entry("?")), Err(JwksError::Base64(1))));
+    let entry =
+        |x5c: &str| json!({"keys": [{"kty": "EC", "use": "x509-svid", "x5c": [x5c]}]}).to_string();
+    assert!(matches!(
+        from_jwks(&east(), &entry("?")),
+        Err(JwksError::Base64(1))
+    ));
     assert!(matches!(
         from_jwks(&east(), &entry("aGVsbG8=")),
         Err(JwksError::CaCertificate { number: 1, .. })
     ));
     let foreign = from_jwks(&east(), &entry(&x5c(&west))).unwrap_err();
-    assert!(matches!(foreign, JwksError::CaCertificate { source: BundleError::OtherDomain, .. }));
+    assert!(matches!(
+        foreign,
+        JwksError::CaCertificate {
+            source: BundleError::OtherDomain,
+            ..
+        }
+    ));
     let json = [
         "",
         "[]",
@@ -89,10 +116,16 @@ fn invalid_bundle_is_rejected() {
         r#"{"keys": []} x"#,
     ];
     for text in json {
-        assert!(matches!(from_jwks(&east(), text), Err(JwksError::Json(_))), "{text}");
+        assert!(
+            matches!(from_jwks(&east(), text), Err(JwksError::Json(_))),
+            "{text}"
+        );
     }
     let large = " ".repeat(MAX_JWKS + 1);
-    assert!(matches!(from_jwks(&east(), &large), Err(JwksError::TooLarge(_))));
+    assert!(matches!(
+        from_jwks(&east(), &large),
+        Err(JwksError::TooLarge(_))
+    ));
     let many: Vec<_> = (0..=MAX_CA_CERTIFICATES)
         .map(|_| json!({"kty": "EC", "use": "x509-svid", "x5c": [x5c(&ca())]}))
         .collect();

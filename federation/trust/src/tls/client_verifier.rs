@@ -30,14 +30,20 @@ impl ClientVerifier {
         client_auth: ClientAuth,
         authorize: Arc<dyn Authorize>,
     ) -> Self {
-        Self { bundles, client_auth, authorize }
+        Self {
+            bundles,
+            client_auth,
+            authorize,
+        }
     }
 
     /// Authorizes a client only after it has proved its private key. Otherwise a client with a copied certificate could
     /// find out what the owner of the certificate may do.
     fn authorize(&self, cert: &CertificateDer<'_>) -> Result<(), Error> {
         let id = peer_id(slice::from_ref(cert)).map_err(rejected)?;
-        self.authorize.authorize(&id).map_err(|reason| rejected(PeerError::NotAuthorized(reason)))
+        self.authorize
+            .authorize(&id)
+            .map_err(|reason| rejected(PeerError::NotAuthorized(reason)))
     }
 }
 

@@ -22,10 +22,15 @@ impl ServerVerifier {
             ServerAuth::Bundles { bundles, authorize } => {
                 (verify_peer(chain, &bundles.load(), now)?, authorize)
             }
-            ServerAuth::Pinned { ca_sha256, authorize } => (verify_pinned(chain, ca_sha256, now)?, authorize),
+            ServerAuth::Pinned {
+                ca_sha256,
+                authorize,
+            } => (verify_pinned(chain, ca_sha256, now)?, authorize),
         };
         authorize.peer_verified(&peer);
-        authorize.authorize(&peer.id).map_err(PeerError::NotAuthorized)
+        authorize
+            .authorize(&peer.id)
+            .map_err(PeerError::NotAuthorized)
     }
 }
 
@@ -34,7 +39,10 @@ pub(super) fn full_chain<'a>(
     end_entity: &CertificateDer<'a>,
     intermediates: &[CertificateDer<'a>],
 ) -> Vec<CertificateDer<'a>> {
-    std::iter::once(end_entity).chain(intermediates).cloned().collect()
+    std::iter::once(end_entity)
+        .chain(intermediates)
+        .cloned()
+        .collect()
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -46,11 +54,12 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.verify(&full_chain(end_entity, intermediates), now).map_err(|error| {
-            // Logged here, because rustls keeps only the alert.
-            debug!(reason = error.reason(), %error, "server certificate rejected");
-            error.into_tls()
-        })?;
+        self.verify(&full_chain(end_entity, intermediates), now)
+            .map_err(|error| {
+                // Logged here, because rustls keeps only the alert.
+                debug!(reason = error.reason(), %error, "server certificate rejected");
+                error.into_tls()
+            })?;
         Ok(ServerCertVerified::assertion())
     }
 

@@ -12,7 +12,12 @@ pub(super) fn tls12(
     cert: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, Error> {
-    verify_tls12_signature(message, cert, signed, &provider().signature_verification_algorithms)
+    verify_tls12_signature(
+        message,
+        cert,
+        signed,
+        &provider().signature_verification_algorithms,
+    )
 }
 
 pub(super) fn tls13(
@@ -20,9 +25,16 @@ pub(super) fn tls13(
     cert: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, Error> {
-    verify_tls13_signature(message, cert, signed, &provider().signature_verification_algorithms)
+    verify_tls13_signature(
+        message,
+        cert,
+        signed,
+        &provider().signature_verification_algorithms,
+    )
 }
 
 pub(super) fn schemes() -> Vec<SignatureScheme> {
-    provider().signature_verification_algorithms.supported_schemes()
+    provider()
+        .signature_verification_algorithms
+        .supported_schemes()
 }

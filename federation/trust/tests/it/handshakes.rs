@@ -6,7 +6,9 @@ use std::time::SystemTime;
 
 use crate::support::{TestCa, at, bundle, bundles, unedited};
 use federation_trust::authorize::{AllowAll, AllowOnly, DenyAll, FederationServers};
-use federation_trust::tls::{ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config};
+use federation_trust::tls::{
+    ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config,
+};
 use federation_trust::{Authorize, PeerError, SharedBundles, SharedIdentity, verify};
 use rustls::client::ResolvesClientCert;
 use rustls::crypto::CryptoProvider;
@@ -37,11 +39,24 @@ impl TrustDomains {
         let east = TestCa::root("east", now, unedited);
         let unknown_ca = TestCa::root("east", now, unedited);
         let known = bundles(&[bundle("lab", &[&lab]), bundle("east.lab", &[&east])]);
-        Self { lab, east, unknown_ca, bundles: SharedBundles::new(known) }
+        Self {
+            lab,
+            east,
+            unknown_ca,
+            bundles: SharedBundles::new(known),
+        }
     }
 
-    fn server(&self, client_auth: ClientAuth, authorize: impl Authorize + 'static) -> Arc<ServerConfig> {
-        self.server_as(SharedIdentity::new(self.lab.identity(SERVER)), client_auth, authorize)
+    fn server(
+        &self,
+        client_auth: ClientAuth,
+        authorize: impl Authorize + 'static,
+    ) -> Arc<ServerConfig> {
+        self.server_as(
+            SharedIdentity::new(self.lab.identity(SERVER)),
+            client_auth,
+            authorize,
+        )
     }
 
     fn server_as(
@@ -52,16 +67,29 @@ impl TrustDomains {
     ) -> Arc<ServerConfig> {
         let bundles = self.bundles.clone();
         let authorize = Arc::new(authorize);
-        server_config(ServerTls { identity, bundles, client_auth, authorize, alpn: vec![b"h2".to_vec()] })
-            .unwrap()
+        server_config(ServerTls {
+            identity,
+            bundles,
+            client_auth,
+            authorize,
+            alpn: vec![b"h2".to_vec()],
+        })
+        .unwrap()
     }
 
     fn client(&self, identity: Option<SharedIdentity>) -> Arc<ClientConfig> {
         let server = ServerAuth::Bundles {
             bundles: self.bundles.clone(),
-            authorize: Arc::new(FederationServers { clusterset: Some("lab".parse().unwrap()) }),
+            authorize: Arc::new(FederationServers {
+                clusterset: Some("lab".parse().unwrap()),
+            }),
         };
-        client_config(ClientTls { identity, server, alpn: vec![b"h2".to_vec()] }).unwrap()
+        client_config(ClientTls {
+            identity,
+            server,
+            alpn: vec![b"h2".to_vec()],
+        })
+        .unwrap()
     }
 
     fn client_identity(&self) -> Option<SharedIdentity> {
@@ -70,7 +98,12 @@ impl TrustDomains {
 }
 
 fn now() -> i64 {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs().try_into().unwrap()
+    SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap()
+        .as_secs()
+        .try_into()
+        .unwrap()
 }
 
 /// The result of a handshake on both sides.
@@ -116,12 +149,17 @@ fn handshake(client: &Arc<ClientConfig>, server: &Arc<ServerConfig>) -> Outcome 
         Some(verify::peer_id(chain).unwrap().to_string())
     };
     if client_result.is_ok() && server_result.is_ok() {
-        assert_eq!((client.is_handshaking(), server.is_handshaking()), (false, false));
+        assert_eq!(
+            (client.is_handshaking(), server.is_handshaking()),
+            (false, false)
+        );
         assert_eq!(client.alpn_protocol(), Some(&b"h2"[..]));
     }
     Outcome {
         client_kind: client.handshake_kind(),
-        key_exchange: client.negotiated_key_exchange_group().map(|group| group.name()),
+        key_exchange: client
+            .negotiated_key_exchange_group()
+            .map(|group| group.name()),
         server_id: peer(&client),
         client_id: peer(&server),
         client: client_result,
@@ -159,12 +197,23 @@ fn mutually_trusted_peers_connect() {
 fn client_without_certificate_gets_certificate_required() {
     let domains = TrustDomains::new();
     for identity in [None, Some(SharedIdentity::empty())] {
-        let outcome =
-            handshake(&domains.client(identity.clone()), &domains.server(ClientAuth::Required, AllowAll));
-        assert_eq!(outcome.alert_to_client(), Some(AlertDescription::CertificateRequired));
-        assert_eq!(PeerError::reason_of_tls(&outcome.server.unwrap_err()), Some("no_certificate"));
+        let outcome = handshake(
+            &domains.client(identity.clone()),
+            &domains.server(ClientAuth::Required, AllowAll),
+        );
+        assert_eq!(
+            outcome.alert_to_client(),
+            Some(AlertDescription::CertificateRequired)
+        );
+        assert_eq!(
+            PeerError::reason_of_tls(&outcome.server.unwrap_err()),
+            Some("no_certificate")
+        );
 
-        let outcome = handshake(&domains.client(identity), &domains.server(ClientAuth::Optional, AllowAll));
+        let outcome = handshake(
+            &domains.client(identity),
+            &domains.server(ClientAuth::Optional, AllowAll),
+        );
         outcome.assert_success();
         assert_eq!(outcome.client_id, None);
     }
@@ -174,13 +223,23 @@ fn client_without_certificate_gets_certificate_required() {
 fn client_of_unknown_ca_gets_unknown_ca() {
     let domains = TrustDomains::new();
     let foreign = || Some(SharedIdentity::new(domains.unknown_ca.identity(CLIENT)));
-    let unknown = || Some(SharedIdentity::new(domains.unknown_ca.identity("spiffe://nowhere/x")));
+    let unknown = || {
+        Some(SharedIdentity::new(
+            domains.unknown_ca.identity("spiffe://nowhere/x"),
+        ))
+    };
     for client_auth in [ClientAuth::Required, ClientAuth::Optional] {
         for identity in [foreign(), unknown()] {
-            for server in [domains.server(client_auth, AllowAll), domains.server(client_auth, DenyAll)] {
+            for server in [
+                domains.server(client_auth, AllowAll),
+                domains.server(client_auth, DenyAll),
+            ] {
                 let outcome = handshake(&domains.client(identity.clone()), &server);
                 assert_eq!(outcome.alert_to_client(), Some(AlertDescription::UnknownCA));
-                assert_eq!(PeerError::reason_of_tls(&outcome.server.unwrap_err()), Some("unknown_issuer"));
+                assert_eq!(
+                    PeerError::reason_of_tls(&outcome.server.unwrap_err()),
+                    Some("unknown_issuer")
+                );
             }
         }
     }
@@ -190,12 +249,19 @@ fn client_of_unknown_ca_gets_unknown_ca() {
 fn unauthorized_client_gets_access_denied() {
     let domains = TrustDomains::new();
     let only_another = AllowOnly("spiffe://east.lab/ns/demo/sa/other".parse().unwrap());
-    for server in
-        [domains.server(ClientAuth::Required, DenyAll), domains.server(ClientAuth::Optional, only_another)]
-    {
+    for server in [
+        domains.server(ClientAuth::Required, DenyAll),
+        domains.server(ClientAuth::Optional, only_another),
+    ] {
         let outcome = handshake(&domains.client(domains.client_identity()), &server);
-        assert_eq!(outcome.alert_to_client(), Some(AlertDescription::AccessDenied));
-        assert_eq!(PeerError::reason_of_tls(&outcome.server.unwrap_err()), Some("not_authorized"));
+        assert_eq!(
+            outcome.alert_to_client(),
+            Some(AlertDescription::AccessDenied)
+        );
+        assert_eq!(
+            PeerError::reason_of_tls(&outcome.server.unwrap_err()),
+            Some("not_authorized")
+        );
     }
 }
 
@@ -205,9 +271,18 @@ fn expired_client_gets_certificate_expired() {
     let past = now() - 1;
     let (chain, key) = domains.east.leaf(CLIENT, |p| p.not_after = at(past));
     let identity = SharedIdentity::new(federation_trust::Identity::new(chain, &key).unwrap());
-    let outcome = handshake(&domains.client(Some(identity)), &domains.server(ClientAuth::Required, AllowAll));
-    assert_eq!(outcome.alert_to_client(), Some(AlertDescription::CertificateExpired));
-    assert_eq!(PeerError::reason_of_tls(&outcome.server.unwrap_err()), Some("expired"));
+    let outcome = handshake(
+        &domains.client(Some(identity)),
+        &domains.server(ClientAuth::Required, AllowAll),
+    );
+    assert_eq!(
+        outcome.alert_to_client(),
+        Some(AlertDescription::CertificateExpired)
+    );
+    assert_eq!(
+        PeerError::reason_of_tls(&outcome.server.unwrap_err()),
+        Some("expired")
+    );
 }
 
 #[test]
@@ -216,13 +291,26 @@ fn client_checks_trust_domain_and_role_of_server() {
     let cases = [
         // The CA of one trust domain signs a certificate of another.
         (domains.east.identity(SERVER), AlertDescription::UnknownCA),
-        (domains.unknown_ca.identity(CLIENT), AlertDescription::UnknownCA),
+        (
+            domains.unknown_ca.identity(CLIENT),
+            AlertDescription::UnknownCA,
+        ),
         // Trusted, but not a server of this clusterset.
-        (domains.east.identity("spiffe://east.lab/isthmus/server/1"), AlertDescription::AccessDenied),
-        (domains.lab.identity("spiffe://lab/isthmus/agent/east"), AlertDescription::AccessDenied),
+        (
+            domains.east.identity("spiffe://east.lab/isthmus/server/1"),
+            AlertDescription::AccessDenied,
+        ),
+        (
+            domains.lab.identity("spiffe://lab/isthmus/agent/east"),
+            AlertDescription::AccessDenied,
+        ),
     ];
     for (identity, alert) in cases {
-        let server = domains.server_as(SharedIdentity::new(identity), ClientAuth::Required, AllowAll);
+        let server = domains.server_as(
+            SharedIdentity::new(identity),
+            ClientAuth::Required,
+            AllowAll,
+        );
         let outcome = handshake(&domains.client(domains.client_identity()), &server);
         assert_eq!(outcome.alert_to_server(), Some(alert));
     }
@@ -249,11 +337,19 @@ fn new_identities_and_bundles_apply_to_existing_configuration() {
     client_identity.set(domains.east.identity("spiffe://east.lab/isthmus/gateway"));
     let outcome = handshake(&client, &server);
     outcome.assert_success();
-    assert_eq!(outcome.server_id.as_deref(), Some("spiffe://lab/isthmus/server/2"));
-    assert_eq!(outcome.client_id.as_deref(), Some("spiffe://east.lab/isthmus/gateway"));
+    assert_eq!(
+        outcome.server_id.as_deref(),
+        Some("spiffe://lab/isthmus/server/2")
+    );
+    assert_eq!(
+        outcome.client_id.as_deref(),
+        Some("spiffe://east.lab/isthmus/gateway")
+    );
 
     // Removing a bundle takes effect at the next handshake, because sessions are not resumed.
-    domains.bundles.set(bundles(&[bundle("lab", &[&domains.lab])]));
+    domains
+        .bundles
+        .set(bundles(&[bundle("lab", &[&domains.lab])]));
     let outcome = handshake(&client, &server);
     assert_eq!(outcome.alert_to_client(), Some(AlertDescription::UnknownCA));
 }
@@ -261,8 +357,10 @@ fn new_identities_and_bundles_apply_to_existing_configuration() {
 #[test]
 fn sessions_are_not_resumed() {
     let domains = TrustDomains::new();
-    let (client, server) =
-        (domains.client(domains.client_identity()), domains.server(ClientAuth::Required, AllowAll));
+    let (client, server) = (
+        domains.client(domains.client_identity()),
+        domains.server(ClientAuth::Required, AllowAll),
+    );
     for _ in 0..3 {
         let outcome = handshake(&client, &server);
         outcome.assert_success();
@@ -274,9 +372,16 @@ fn sessions_are_not_resumed() {
 fn pinned_hash_accepts_only_that_ca() {
     let domains = TrustDomains::new();
     let pinned = |ca_sha256: [u8; 32]| {
-        let server =
-            ServerAuth::Pinned { ca_sha256, authorize: Arc::new(FederationServers { clusterset: None }) };
-        client_config(ClientTls { identity: None, server, alpn: vec![b"h2".to_vec()] }).unwrap()
+        let server = ServerAuth::Pinned {
+            ca_sha256,
+            authorize: Arc::new(FederationServers { clusterset: None }),
+        };
+        client_config(ClientTls {
+            identity: None,
+            server,
+            alpn: vec![b"h2".to_vec()],
+        })
+        .unwrap()
     };
     let lab = pinned(Sha256::digest(&domains.lab.certificate).into());
     let server = domains.server(ClientAuth::Optional, AllowAll);
@@ -285,10 +390,16 @@ fn pinned_hash_accepts_only_that_ca() {
     assert_eq!(outcome.server_id.as_deref(), Some(SERVER));
 
     let other = pinned(Sha256::digest(&domains.east.certificate).into());
-    assert_eq!(handshake(&other, &server).alert_to_server(), Some(AlertDescription::CertificateUnknown));
+    assert_eq!(
+        handshake(&other, &server).alert_to_server(),
+        Some(AlertDescription::CertificateUnknown)
+    );
     let agent = SharedIdentity::new(domains.lab.identity("spiffe://lab/isthmus/agent/east"));
     let impostor = domains.server_as(agent, ClientAuth::Optional, AllowAll);
-    assert_eq!(handshake(&lab, &impostor).alert_to_server(), Some(AlertDescription::AccessDenied));
+    assert_eq!(
+        handshake(&lab, &impostor).alert_to_server(),
+        Some(AlertDescription::AccessDenied)
+    );
 }
 
 /// Presents a certificate without having its private key.
@@ -308,7 +419,9 @@ impl ResolvesClientCert for StolenCertificate {
 #[test]
 fn copied_certificate_does_not_reveal_authorization() {
     let domains = TrustDomains::new();
-    let own = domains.east.identity("spiffe://east.lab/ns/demo/sa/attacker");
+    let own = domains
+        .east
+        .identity("spiffe://east.lab/ns/demo/sa/attacker");
     let chain = domains.east.identity(CLIENT).chain().to_vec();
     let stolen = CertifiedKey::new(chain, Arc::clone(&own.certified_key().key));
     let mut client = ClientConfig::clone(&domains.client(domains.client_identity()));
@@ -326,23 +439,37 @@ fn copied_certificate_does_not_reveal_authorization() {
 fn key_exchange_is_post_quantum_where_possible_and_takes_one_round_trip() {
     let domains = TrustDomains::new();
     let server_with = |kx_groups| {
-        let mut config =
-            ServerConfig::builder_with_provider(CryptoProvider { kx_groups, ..default_provider() }.into())
-                .with_safe_default_protocol_versions()
-                .unwrap()
-                .with_no_client_auth()
-                .with_cert_resolver(Arc::new(SharedIdentity::new(domains.lab.identity(SERVER))));
+        let mut config = ServerConfig::builder_with_provider(
+            CryptoProvider {
+                kx_groups,
+                ..default_provider()
+            }
+            .into(),
+        )
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_cert_resolver(Arc::new(SharedIdentity::new(domains.lab.identity(SERVER))));
         config.alpn_protocols = vec![b"h2".to_vec()];
         Arc::new(config)
     };
     for (server, expected) in [
-        (domains.server(ClientAuth::Required, AllowAll), NamedGroup::X25519MLKEM768),
+        (
+            domains.server(ClientAuth::Required, AllowAll),
+            NamedGroup::X25519MLKEM768,
+        ),
         // The order of earlier releases.
-        (server_with(vec![kx_group::X25519, kx_group::X25519MLKEM768]), NamedGroup::X25519MLKEM768),
+        (
+            server_with(vec![kx_group::X25519, kx_group::X25519MLKEM768]),
+            NamedGroup::X25519MLKEM768,
+        ),
         (server_with(vec![kx_group::X25519]), NamedGroup::X25519),
     ] {
         let outcome = handshake(&domains.client(domains.client_identity()), &server);
         outcome.assert_success();
-        assert_eq!((outcome.key_exchange, outcome.client_kind), (Some(expected), Some(HandshakeKind::Full)));
+        assert_eq!(
+            (outcome.key_exchange, outcome.client_kind),
+            (Some(expected), Some(HandshakeKind::Full))
+        );
     }
 }

@@ -1,5 +1,9 @@
 //! Integration tests: certificate verification and TLS handshakes.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed helper is a failed test")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a failed helper is a failed test"
+)]
 
 mod handshakes;
 mod invalid_certificates;

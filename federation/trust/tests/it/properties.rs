@@ -17,7 +17,10 @@ const NOW: i64 = 1_800_000_000;
 /// A second implementation of the rules in SPIFFE-ID sections 2.1 to 2.3.
 fn is_spiffe_id(text: &str) -> bool {
     let bytes = text.as_bytes();
-    if bytes.len() > MAX_SPIFFE_ID || bytes.len() < 9 || !bytes[..9].eq_ignore_ascii_case(b"spiffe://") {
+    if bytes.len() > MAX_SPIFFE_ID
+        || bytes.len() < 9
+        || !bytes[..9].eq_ignore_ascii_case(b"spiffe://")
+    {
         return false;
     }
     let mut parts = bytes[9..].split(|byte| *byte == b'/');
@@ -29,7 +32,8 @@ fn is_spiffe_id(text: &str) -> bool {
     let mut segments = 0;
     for segment in parts {
         segments += 1;
-        if segment.is_empty() || segment == b"." || segment == b".." || !segment.iter().all(letter) {
+        if segment.is_empty() || segment == b"." || segment == b".." || !segment.iter().all(letter)
+        {
             return false;
         }
     }
@@ -53,14 +57,33 @@ fn certificates() -> &'static Certificates {
         let root = TestCa::root("root", NOW, |params| {
             params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained)
         });
-        let (east, west) = (root.intermediate("east", unedited), root.intermediate("west", unedited));
+        let (east, west) = (
+            root.intermediate("east", unedited),
+            root.intermediate("west", unedited),
+        );
         let leaf = |by: &TestCa, id: &str| by.leaf(id, unedited).0[0].clone();
-        let twice = east.leaf(EAST, |params| params.subject_alt_names.push(uri(WEST))).0[0].clone();
+        let twice = east
+            .leaf(EAST, |params| params.subject_alt_names.push(uri(WEST)))
+            .0[0]
+            .clone();
         let leaves = [(leaf(&east, EAST), EAST), (leaf(&west, WEST), WEST)];
-        let forged = [leaf(&west, EAST), leaf(&east, WEST), leaf(&root, EAST), twice];
-        let authorities = [east.certificate.clone(), west.certificate.clone(), root.certificate.clone()];
-        let presented =
-            leaves.iter().map(|(leaf, _)| leaf.clone()).chain(forged).chain(authorities).collect();
+        let forged = [
+            leaf(&west, EAST),
+            leaf(&east, WEST),
+            leaf(&root, EAST),
+            twice,
+        ];
+        let authorities = [
+            east.certificate.clone(),
+            west.certificate.clone(),
+            root.certificate.clone(),
+        ];
+        let presented = leaves
+            .iter()
+            .map(|(leaf, _)| leaf.clone())
+            .chain(forged)
+            .chain(authorities)
+            .collect();
         Certificates {
             bundles: bundles(&[bundle("east.lab", &[&east]), bundle("west.lab", &[&west])]),
             leaves,
@@ -71,7 +94,11 @@ fn certificates() -> &'static Certificates {
 
 /// An optional change of one byte.
 fn byte_change() -> impl Strategy<Value = Option<(prop::sample::Index, prop::sample::Index, u8)>> {
-    proptest::option::of((any::<prop::sample::Index>(), any::<prop::sample::Index>(), 1u8..))
+    proptest::option::of((
+        any::<prop::sample::Index>(),
+        any::<prop::sample::Index>(),
+        1u8..,
+    ))
 }
 
 proptest! {

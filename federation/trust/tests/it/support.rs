@@ -4,8 +4,8 @@ use federation_model::Bundle;
 use federation_model::bundle::CaCertificate;
 use federation_trust::{BundleSet, Identity, PrivateKey};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose, SanType,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, SanType,
 };
 use rustls_pki_types::CertificateDer;
 use time::OffsetDateTime;
@@ -47,17 +47,31 @@ impl TestCa {
         edit(&mut params);
         let key = KeyPair::generate().unwrap();
         let certificate = params.self_signed(&key).unwrap().der().clone();
-        Self { certificate, params, key, now }
+        Self {
+            certificate,
+            params,
+            key,
+            now,
+        }
     }
 
     /// Creates a CA that this one signs.
-    pub(crate) fn intermediate(&self, name: &str, edit: impl FnOnce(&mut CertificateParams)) -> Self {
+    pub(crate) fn intermediate(
+        &self,
+        name: &str,
+        edit: impl FnOnce(&mut CertificateParams),
+    ) -> Self {
         let mut params = ca_params(name, self.now);
         edit(&mut params);
         let key = KeyPair::generate().unwrap();
         let issuer = Issuer::from_params(&self.params, &self.key);
         let certificate = params.signed_by(&key, &issuer).unwrap().der().clone();
-        Self { certificate, params, key, now: self.now }
+        Self {
+            certificate,
+            params,
+            key,
+            now: self.now,
+        }
     }
 
     /// Issues a valid leaf certificate after `edit`. Returns the chain with this CA.
@@ -73,8 +87,10 @@ impl TestCa {
         params.subject_alt_names = vec![uri(id)];
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
         edit(&mut params);
         let key = KeyPair::generate().unwrap();
         let issuer = Issuer::from_params(&self.params, &self.key);
@@ -94,7 +110,10 @@ impl TestCa {
 pub(crate) fn bundle(domain: &str, authorities: &[&TestCa]) -> Bundle {
     Bundle::new(
         domain.parse().unwrap(),
-        authorities.iter().map(|a| CaCertificate(a.certificate.to_vec())).collect(),
+        authorities
+            .iter()
+            .map(|a| CaCertificate(a.certificate.to_vec()))
+            .collect(),
         1,
         300,
     )

@@ -42,10 +42,19 @@ impl Cluster {
         );
         let file = directory.join("Corefile");
         std::fs::write(&file, config)?;
-        let Some(process) = Program::start_peer(Command::new(coredns).arg("-conf").arg(file))? else {
+        let Some(process) = Program::start_peer(Command::new(coredns).arg("-conf").arg(file))?
+        else {
             return Ok(None);
         };
-        let server = Server::new("coredns", address, process, directory, "cluster.local", services).await?;
+        let server = Server::new(
+            "coredns",
+            address,
+            process,
+            directory,
+            "cluster.local",
+            services,
+        )
+        .await?;
         Ok(Some(Self { server, _api: api }))
     }
 }

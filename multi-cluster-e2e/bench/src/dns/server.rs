@@ -38,7 +38,15 @@ impl Server {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["dns-server", &address.to_string(), &services.to_string()]);
         let process = Program::start(&mut command)?;
-        Self::new("isthmus", address, process, directory, "clusterset.local", services).await
+        Self::new(
+            "isthmus",
+            address,
+            process,
+            directory,
+            "clusterset.local",
+            services,
+        )
+        .await
     }
 
     /// The same with unbound. `None` if it is not installed.
@@ -57,11 +65,21 @@ impl Server {
         }
         let file = directory.join("unbound.conf");
         std::fs::write(&file, config)?;
-        let Some(process) = Program::start_peer(Command::new("unbound").arg("-d").arg("-c").arg(file))?
+        let Some(process) =
+            Program::start_peer(Command::new("unbound").arg("-d").arg("-c").arg(file))?
         else {
             return Ok(None);
         };
-        Self::new("unbound", address, process, directory, "clusterset.local", services).await.map(Some)
+        Self::new(
+            "unbound",
+            address,
+            process,
+            directory,
+            "clusterset.local",
+            services,
+        )
+        .await
+        .map(Some)
     }
 
     /// Waits until a server answers.
@@ -74,9 +92,16 @@ impl Server {
         services: usize,
     ) -> anyhow::Result<Self> {
         let queries = directory.join(format!("{name}.queries"));
-        let lines: String = (0..services).map(|number| format!("{} A\n", self::name(number, zone))).collect();
+        let lines: String = (0..services)
+            .map(|number| format!("{} A\n", self::name(number, zone)))
+            .collect();
         std::fs::write(&queries, lines)?;
-        let server = Self { name, address, queries, process: Arc::new(process) };
+        let server = Self {
+            name,
+            address,
+            queries,
+            process: Arc::new(process),
+        };
         let answers = || async {
             Ok(match load::run(&server, Duration::from_secs(1)).await {
                 Ok(_) => Condition::Met(()),
@@ -103,13 +128,25 @@ fn vip(number: usize) -> Ipv4Addr {
 /// If the address cannot be bound.
 pub async fn serve(address: SocketAddr, services: usize) -> anyhow::Result<()> {
     let service = |number| {
-        let port = DnsPort { name: Some("http".parse()?), protocol: Protocol::Tcp, port: 80 };
-        let service = DnsService { kind: DnsKind::Vip(vec![vip(number).into()]), ports: vec![port] };
+        let port = DnsPort {
+            name: Some("http".parse()?),
+            protocol: Protocol::Tcp,
+            port: 80,
+        };
+        let service = DnsService {
+            kind: DnsKind::Vip(vec![vip(number).into()]),
+            ports: vec![port],
+        };
         anyhow::Ok((format!("{NAMESPACE}/s{number}").parse()?, Arc::new(service)))
     };
     let table = SharedTable::not_loaded();
-    table.set(DnsTable { services: (0..services).map(service).collect::<anyhow::Result<_>>()? });
+    table.set(DnsTable {
+        services: (0..services).map(service).collect::<anyhow::Result<_>>()?,
+    });
     let options = DnsOptions::new(address, Vec::new());
     let server = DnsServer::bind(&options, table, &mut Registry::default()).await?;
-    server.run(std::future::pending()).await.context("the DNS server failed")
+    server
+        .run(std::future::pending())
+        .await
+        .context("the DNS server failed")
 }

@@ -40,7 +40,11 @@ pub enum Part {
 /// Runs these parts, or all if there are none.
 pub async fn measure(parts: &[Part]) -> anyhow::Result<Vec<BenchResult>> {
     let mut results = Vec::new();
-    for &part in if parts.is_empty() { Part::value_variants() } else { parts } {
+    for &part in if parts.is_empty() {
+        Part::value_variants()
+    } else {
+        parts
+    } {
         let lab = Lab::temporary(part.lab_spec()?).await?;
         let measured = interruptible(part.run(&lab)).await;
         lab.down().await?;
@@ -51,15 +55,21 @@ pub async fn measure(parts: &[Part]) -> anyhow::Result<Vec<BenchResult>> {
 
 impl Part {
     fn lab_spec(self) -> anyhow::Result<LabSpec> {
-        let clusters =
-            if self == Self::Simulate { &["east", "west", "south"][..] } else { &["east", "west"] };
+        let clusters = if self == Self::Simulate {
+            &["east", "west", "south"][..]
+        } else {
+            &["east", "west"]
+        };
         let mut links = Vec::new();
         for (index, one) in clusters.iter().enumerate() {
             let others = clusters.iter().skip(index + 1).chain(&["servers"]);
             links.extend(others.map(|other| format!("{one}-{other}={}ms", ROUND_TRIP.as_millis())));
         }
         Ok(LabSpec {
-            clusters: clusters.iter().map(|id| id.parse()).collect::<Result<_, _>>()?,
+            clusters: clusters
+                .iter()
+                .map(|id| id.parse())
+                .collect::<Result<_, _>>()?,
             envoy: self != Self::Dns,
             global_dns: self == Self::Dns,
             samples: false,
@@ -81,16 +91,32 @@ impl Part {
 
 /// Runs a command line of `isthmus` as the operator of the lab.
 async fn run_isthmus(lab: &Lab, line: &str) -> anyhow::Result<Output> {
-    let servers = Vec::from_iter(lab.topology().api_addresses().iter().map(ToString::to_string)).join(",");
+    let servers = Vec::from_iter(
+        lab.topology()
+            .api_addresses()
+            .iter()
+            .map(ToString::to_string),
+    )
+    .join(",");
     let mut command = Command::new(lab.binaries().program("isthmus")?);
-    command.args(["-o", "json", "--servers", &servers, "--identity"]).arg(lab.layout().admin());
-    Ok(command.args(line.split(' ')).kill_on_drop(true).output().await?)
+    command
+        .args(["-o", "json", "--servers", &servers, "--identity"])
+        .arg(lab.layout().admin());
+    Ok(command
+        .args(line.split(' '))
+        .kill_on_drop(true)
+        .output()
+        .await?)
 }
 
 /// Like [`run_isthmus`], for a command that must succeed. Returns its standard output.
 async fn isthmus(lab: &Lab, line: &str) -> anyhow::Result<Vec<u8>> {
     let output = run_isthmus(lab, line).await?;
-    anyhow::ensure!(output.status.success(), "isthmus {line}: {}", String::from_utf8_lossy(&output.stderr));
+    anyhow::ensure!(
+        output.status.success(),
+        "isthmus {line}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(output.stdout)
 }
 
@@ -102,13 +128,26 @@ fn due_since(mut records: Vec<RequestRecord>, start: Instant) -> Vec<RequestReco
 
 /// The number of requests to which `cluster` responded; with `None`, of those that failed.
 fn count_answered_by(records: &[RequestRecord], cluster: Option<&str>) -> f64 {
-    records.iter().filter(|record| record.answered_by.as_deref() == cluster).count() as f64
+    records
+        .iter()
+        .filter(|record| record.answered_by.as_deref() == cluster)
+        .count() as f64
 }
 
 /// The median and the maximum of some times, with a target for the maximum.
 fn time_results(case: &str, times: &Samples, target: Duration) -> [BenchResult; 2] {
     let result = |metric, percent| {
-        BenchResult::lower_is_better(BENCH, case, metric, "ms", times.percentile_ms(percent), times.count())
+        BenchResult::lower_is_better(
+            BENCH,
+            case,
+            metric,
+            "ms",
+            times.percentile_ms(percent),
+            times.count(),
+        )
     };
-    [result("p50", 50), result("max", 100).with_target(crate::samples::millis(target))]
+    [
+        result("p50", 50),
+        result("max", 100).with_target(crate::samples::millis(target)),
+    ]
 }

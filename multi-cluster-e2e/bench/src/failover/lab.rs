@@ -34,11 +34,26 @@ pub(super) struct FailoverLab {
 
 impl FailoverLab {
     pub(super) async fn start(envoy: bool, rate: u32) -> anyhow::Result<Self> {
-        let lab = Lab::temporary(LabSpec { envoy, ports: PortChoice::Random, ..LabSpec::default() }).await?;
+        let lab = Lab::temporary(LabSpec {
+            envoy,
+            ports: PortChoice::Random,
+            ..LabSpec::default()
+        })
+        .await?;
         add_exporter(&lab, "south", "echo")?;
-        let vip = lab.dig("east", HOST, "A").await?.addresses().first().copied();
+        let vip = lab
+            .dig("east", HOST, "A")
+            .await?
+            .addresses()
+            .first()
+            .copied();
         let vip = (vip.context("the service has no address")?, SERVICE_PORT).into();
-        Ok(Self { lab, envoy, rate, vip })
+        Ok(Self {
+            lab,
+            envoy,
+            rate,
+            vip,
+        })
     }
 
     /// Restarts the clients' proxy, and waits until both exporters respond through it.
@@ -54,10 +69,18 @@ impl FailoverLab {
             self.lab.wait_ready(&name, east.gateway_http).await?;
             let check = || async {
                 let status = self.lab.observer().status(east.gateway_http).await?;
-                let links = status.get("links").and_then(Value::as_array).cloned().unwrap_or_default();
+                let links = status
+                    .get("links")
+                    .and_then(Value::as_array)
+                    .cloned()
+                    .unwrap_or_default();
                 let reachable = |link: &Value| link.get("answers") == Some(&Value::Bool(true));
                 let measured = links.len() > 1 && links.iter().all(reachable);
-                Ok(if measured { Condition::Met(()) } else { Condition::NotMet(format!("{links:?}")) })
+                Ok(if measured {
+                    Condition::Met(())
+                } else {
+                    Condition::NotMet(format!("{links:?}"))
+                })
             };
             wait_until("the gateway to measure its links", READY_TIMEOUT, check).await?;
         }
@@ -68,8 +91,9 @@ impl FailoverLab {
                     Proxy::Gateway => http::get(east, &url).await,
                     Proxy::Envoy => http::get_through_envoy(east, &url).await,
                 };
-                let responding =
-                    response.and_then(|response| response.backend()).map(|backend| backend.cluster);
+                let responding = response
+                    .and_then(|response| response.backend())
+                    .map(|backend| backend.cluster);
                 Ok(match responding {
                     Ok(responding) if responding == cluster => Condition::Met(()),
                     other => Condition::NotMet(format!("{other:?}")),
@@ -90,7 +114,12 @@ impl FailoverLab {
         let dial = match proxy {
             Proxy::Gateway => self.vip,
             Proxy::Envoy => {
-                self.lab.cluster("east")?.envoy.as_ref().context("the lab has no Envoy")?.outbound
+                self.lab
+                    .cluster("east")?
+                    .envoy
+                    .as_ref()
+                    .context("the lab has no Envoy")?
+                    .outbound
             }
         };
         let spec = RequestJournalSpec {

@@ -61,7 +61,9 @@ impl Fault {
         match self {
             Self::GatewayKilled => {
                 lab.start("west-gateway").await?;
-                lab.wait_ready("west-gateway", lab.cluster("west")?.gateway_http).await.map(drop)
+                lab.wait_ready("west-gateway", lab.cluster("west")?.gateway_http)
+                    .await
+                    .map(drop)
             }
             Self::BackendKilled => lab.start("west-echo-1").await.map(drop),
             Self::GatewaySuspended => lab.resume("west-gateway").await,
@@ -84,7 +86,13 @@ impl fmt::Display for Fault {
 async fn drain(lab: &Lab, percent: u32) -> anyhow::Result<()> {
     // Some sample services have no other exporter, but receive no requests.
     let (cluster, gateway) = ("west".to_owned(), String::new());
-    let request = DrainRequest { cluster, percent, over_seconds: 1, force: true, gateway };
+    let request = DrainRequest {
+        cluster,
+        percent,
+        over_seconds: 1,
+        force: true,
+        gateway,
+    };
     lab.operator()?.drain(&request).await?;
     Ok(())
 }
@@ -106,7 +114,13 @@ pub(super) struct Trial {
 
 impl fmt::Display for Trial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { failover_time, move_time, failed_with_retries, failed_in_flight, failed_later } = self;
+        let Self {
+            failover_time,
+            move_time,
+            failed_with_retries,
+            failed_in_flight,
+            failed_later,
+        } = self;
         write!(
             f,
             "failover in {} ms, of new requests in {} ms; failed: {failed_with_retries} with retries, \
@@ -123,21 +137,43 @@ pub(super) async fn run(lab: &FailoverLab, proxy: Proxy, fault: Fault) -> anyhow
     let retrying = lab.start_clients(proxy, 5, per_connection).await?;
     let single = lab.start_clients(proxy, 1, per_connection).await?;
     for journal in [&retrying, &single] {
-        wait_records(journal, 0, "the first requests", |records| records.len() >= STABLE / 5).await?;
+        wait_records(journal, 0, "the first requests", |records| {
+            records.len() >= STABLE / 5
+        })
+        .await?;
     }
     let start = Instant::now();
     fault.inject(&lab.lab).await?;
-    let injection = Injection { start, end: Instant::now() };
+    let injection = Injection {
+        start,
+        end: Instant::now(),
+    };
     for journal in [&retrying, &single] {
-        wait_records(journal, journal.len(), "requests to leave west", failover_is_complete).await?;
+        wait_records(
+            journal,
+            journal.len(),
+            "requests to leave west",
+            failover_is_complete,
+        )
+        .await?;
     }
     let until_failover = [retrying.since(0), single.since(0)].concat();
     fault.repair(&lab.lab).await?;
     if fault == Fault::Drained {
         let returned = |records: &[RequestRecord]| records.iter().any(is_from_west);
-        wait_records(&single, single.len(), "requests to return to west", returned).await?;
+        wait_records(
+            &single,
+            single.len(),
+            "requests to return to west",
+            returned,
+        )
+        .await?;
     }
-    Ok(injection.evaluate(&until_failover, &retrying.stop().await, &single.stop().await))
+    Ok(injection.evaluate(
+        &until_failover,
+        &retrying.stop().await,
+        &single.stop().await,
+    ))
 }
 
 fn is_from_west(record: &RequestRecord) -> bool {
@@ -150,10 +186,16 @@ fn is_affected(record: &RequestRecord) -> bool {
 
 /// Whether the last requests include all clients, were not affected, and went to the other cluster.
 fn failover_is_complete(records: &[RequestRecord]) -> bool {
-    let last = records.len().checked_sub(STABLE).and_then(|from| records.get(from..)).unwrap_or_default();
+    let last = records
+        .len()
+        .checked_sub(STABLE)
+        .and_then(|from| records.get(from..))
+        .unwrap_or_default();
     let clients: BTreeSet<u32> = last.iter().map(|record| record.client).collect();
     clients.len() == CLIENTS as usize
-        && !last.iter().any(|record| is_from_west(record) || is_affected(record))
+        && !last
+            .iter()
+            .any(|record| is_from_west(record) || is_affected(record))
 }
 
 /// Waits until the records of a journal, from index `from`, meet a condition.
@@ -168,7 +210,11 @@ async fn wait_records(
         Ok(if condition(&records) {
             Condition::Met(())
         } else {
-            Condition::NotMet(format!("{} requests, the last {:?}", records.len(), records.last()))
+            Condition::NotMet(format!(
+                "{} requests, the last {:?}",
+                records.len(),
+                records.last()
+            ))
         })
     };
     wait_until(what, TIMEOUT, check).await.map(drop)
@@ -184,16 +230,29 @@ struct Injection {
 impl Injection {
     /// Time from the start to the end of the last affected request.
     fn failover_time(&self, records: &[RequestRecord]) -> Duration {
-        let affected = records.iter().filter(|record| record.ended > self.start && is_affected(record));
-        affected.map(|record| record.ended - self.start).max().unwrap_or_default()
+        let affected = records
+            .iter()
+            .filter(|record| record.ended > self.start && is_affected(record));
+        affected
+            .map(|record| record.ended - self.start)
+            .max()
+            .unwrap_or_default()
     }
 
     /// Time from the start until the first request after the last affected one was sent. While all clients wait for a
     /// response, none is sent.
     fn move_time(&self, records: &[RequestRecord]) -> Duration {
-        let affected = records.iter().filter(|record| record.ended > self.start && is_affected(record));
-        let Some(last) = affected.map(|record| record.started).max() else { return Duration::ZERO };
-        let next = records.iter().map(|record| record.started).filter(|started| *started > last).min();
+        let affected = records
+            .iter()
+            .filter(|record| record.ended > self.start && is_affected(record));
+        let Some(last) = affected.map(|record| record.started).max() else {
+            return Duration::ZERO;
+        };
+        let next = records
+            .iter()
+            .map(|record| record.started)
+            .filter(|started| *started > last)
+            .min();
         next.unwrap_or(last).saturating_duration_since(self.start)
     }
 
@@ -204,7 +263,9 @@ impl Injection {
         single: &[RequestRecord],
     ) -> Trial {
         let count_failed = |records: &[RequestRecord], matches: &dyn Fn(&RequestRecord) -> bool| {
-            let failed = records.iter().filter(|record| record.answered_by.is_none() && matches(record));
+            let failed = records
+                .iter()
+                .filter(|record| record.answered_by.is_none() && matches(record));
             u32::try_from(failed.count()).unwrap_or(u32::MAX)
         };
         Trial {
@@ -239,9 +300,15 @@ mod tests {
             record(99, 140, 1, Some("south")),
             record(200, 201, 0, Some("south")),
         ];
-        let single =
-            [record(90, 110, 1, None), record(101, 120, 1, None), record(120, 230, 0, Some("south"))];
-        let injection = Injection { start: at(95), end: at(100) };
+        let single = [
+            record(90, 110, 1, None),
+            record(101, 120, 1, None),
+            record(120, 230, 0, Some("south")),
+        ];
+        let injection = Injection {
+            start: at(95),
+            end: at(100),
+        };
         let expected = Trial {
             failover_time: Duration::from_millis(135),
             move_time: Duration::from_millis(105),
@@ -249,8 +316,14 @@ mod tests {
             failed_in_flight: 1,
             failed_later: 1,
         };
-        assert_eq!(injection.evaluate(&[&retrying[..], &single].concat(), &retrying, &single), expected);
-        let later = Injection { start: at(300), end: at(300) };
+        assert_eq!(
+            injection.evaluate(&[&retrying[..], &single].concat(), &retrying, &single),
+            expected
+        );
+        let later = Injection {
+            start: at(300),
+            end: at(300),
+        };
         assert_eq!(later.failover_time(&retrying), Duration::ZERO);
     }
 }

@@ -34,8 +34,15 @@ struct Service {
 
 impl Agent {
     /// Sends this configuration to the gateway at `socket`, and issues its certificates with `ca`.
-    pub(crate) async fn start(socket: &Path, ca: DomainCa, config: &GatewayConfig) -> anyhow::Result<Self> {
-        let config = wire::GatewayConfig { version: "1".to_owned(), ..config.into() };
+    pub(crate) async fn start(
+        socket: &Path,
+        ca: DomainCa,
+        config: &GatewayConfig,
+    ) -> anyhow::Result<Self> {
+        let config = wire::GatewayConfig {
+            version: "1".to_owned(),
+            ..config.into()
+        };
         let incoming = LocalIncoming::bind(&LocalAddr::Unix(socket.to_owned())).await?;
         let server = tonic::transport::Server::builder()
             .add_service(GatewayControlServer::new(Service { ca, config }))
@@ -45,23 +52,33 @@ impl Agent {
                 eprintln!("the agent of the gateway failed: {error}");
             }
         });
-        Ok(Self { _task: AbortOnDropHandle::new(task) })
+        Ok(Self {
+            _task: AbortOnDropHandle::new(task),
+        })
     }
 }
 
 /// The CA of a cluster.
 pub(crate) fn new_ca(cluster: &str) -> anyhow::Result<DomainCa> {
-    Ok(DomainCa::create(&format!("{cluster}.lab").parse()?, lifetime())?)
+    Ok(DomainCa::create(
+        &format!("{cluster}.lab").parse()?,
+        lifetime(),
+    )?)
 }
 
 /// The configuration of a gateway in the first of these clusters. It trusts all of them.
 pub(crate) fn config(clusters: &[(&str, &DomainCa)]) -> anyhow::Result<GatewayConfig> {
     let (cluster, _) = clusters.first().context("no cluster")?;
-    let bundle = |ca: &DomainCa| Bundle::new(ca.domain().clone(), vec![ca.ca_certificate()], 1, 300);
-    let domain = |(cluster, ca): &(&str, &DomainCa)| anyhow::Ok((ca.domain().clone(), cluster.parse()?));
+    let bundle =
+        |ca: &DomainCa| Bundle::new(ca.domain().clone(), vec![ca.ca_certificate()], 1, 300);
+    let domain =
+        |(cluster, ca): &(&str, &DomainCa)| anyhow::Ok((ca.domain().clone(), cluster.parse()?));
     Ok(GatewayConfig {
         trust: Trust {
-            bundles: clusters.iter().map(|(_, ca)| (ca.domain().clone(), bundle(ca))).collect(),
+            bundles: clusters
+                .iter()
+                .map(|(_, ca)| (ca.domain().clone(), bundle(ca)))
+                .collect(),
             cluster_domains: clusters.iter().map(domain).collect::<anyhow::Result<_>>()?,
             ..gateway_config(cluster).trust
         },
@@ -95,14 +112,23 @@ impl GatewayControl for Service {
     ) -> Result<Response<wire::IssueResponse>, Status> {
         let invalid = |error: &dyn std::error::Error| Status::invalid_argument(error.to_string());
         let csr = verify_csr(&request.get_ref().csr).map_err(|error| invalid(&error))?;
-        let chain = self.ca.issue(&csr, &infra::gateway_id(self.ca.domain()), lifetime());
-        let chain = chain.map_err(|error| invalid(&error))?.iter().map(|part| part.to_vec()).collect();
+        let chain = self
+            .ca
+            .issue(&csr, &infra::gateway_id(self.ca.domain()), lifetime());
+        let chain = chain
+            .map_err(|error| invalid(&error))?
+            .iter()
+            .map(|part| part.to_vec())
+            .collect();
         Ok(Response::new(wire::IssueResponse { chain }))
     }
 
     type WatchStream = Pin<Box<dyn Stream<Item = Result<wire::GatewayConfig, Status>> + Send>>;
 
-    async fn watch(&self, _: Request<wire::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(
+        &self,
+        _: Request<wire::WatchRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
         let config = stream::iter([Ok(self.config.clone())]);
         Ok(Response::new(Box::pin(config.chain(stream::pending()))))
     }

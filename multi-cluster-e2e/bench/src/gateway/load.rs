@@ -54,7 +54,10 @@ impl Echo {
                 while connections.try_join_next().is_some() {}
             }
         };
-        Ok(Self { address, _task: AbortOnDropHandle::new(tokio::spawn(serve)) })
+        Ok(Self {
+            address,
+            _task: AbortOnDropHandle::new(tokio::spawn(serve)),
+        })
     }
 }
 
@@ -70,7 +73,9 @@ async fn echo(mut stream: TcpStream) -> io::Result<()> {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
             Err(error) => return Err(error),
         };
-        stream.write_all(buffer.get(..length).unwrap_or_default()).await?;
+        stream
+            .write_all(buffer.get(..length).unwrap_or_default())
+            .await?;
     }
 }
 
@@ -78,7 +83,9 @@ async fn echo(mut stream: TcpStream) -> io::Result<()> {
 async fn exchange(stream: &mut TcpStream, message: &[u8]) -> anyhow::Result<()> {
     let mut answer = vec![0; message.len()];
     stream.write_all(message).await?;
-    timeout(TIMEOUT, stream.read_exact(&mut answer)).await.context("no answer")??;
+    timeout(TIMEOUT, stream.read_exact(&mut answer))
+        .await
+        .context("no answer")??;
     anyhow::ensure!(answer == message, "the answer differs from the request");
     Ok(())
 }
@@ -86,12 +93,18 @@ async fn exchange(stream: &mut TcpStream, message: &[u8]) -> anyhow::Result<()> 
 async fn connect(relay: SocketAddr, hello: &[u8]) -> anyhow::Result<TcpStream> {
     let mut stream = TcpStream::connect(relay).await?;
     stream.set_nodelay(true)?;
-    exchange(&mut stream, hello).await.context("the connection was refused")?;
+    exchange(&mut stream, hello)
+        .await
+        .context("the connection was refused")?;
     Ok(stream)
 }
 
 /// Opens connections, a few at a time.
-pub(crate) async fn open(relay: SocketAddr, hello: &[u8], count: usize) -> anyhow::Result<Vec<TcpStream>> {
+pub(crate) async fn open(
+    relay: SocketAddr,
+    hello: &[u8],
+    count: usize,
+) -> anyhow::Result<Vec<TcpStream>> {
     let mut open = Vec::with_capacity(count);
     while open.len() < count {
         let some = (count - open.len()).min(64);
@@ -101,8 +114,14 @@ pub(crate) async fn open(relay: SocketAddr, hello: &[u8], count: usize) -> anyho
 }
 
 /// Opens this number of connections at once.
-pub(crate) async fn open_at_once(relay: SocketAddr, hello: &[u8], count: usize) -> anyhow::Result<()> {
-    try_join_all((0..count).map(|_| connect(relay, hello))).await.map(drop)
+pub(crate) async fn open_at_once(
+    relay: SocketAddr,
+    hello: &[u8],
+    count: usize,
+) -> anyhow::Result<()> {
+    try_join_all((0..count).map(|_| connect(relay, hello)))
+        .await
+        .map(drop)
 }
 
 /// Runs a load for this time. Returns the number of requests, connections or megabytes.

@@ -22,13 +22,28 @@ const FIRST_MESSAGE: [u8; 16] = [7; 16];
 /// Clients of `east` connect to a service of `west`.
 pub(super) async fn isthmus(directory: &Path, server: SocketAddr) -> anyhow::Result<Relay> {
     let (east, west) = (new_ca("east")?, new_ca("west")?);
-    let (near, far, client) = (unused_address().await?, unused_address().await?, unused_address().await?);
+    let (near, far, client) = (
+        unused_address().await?,
+        unused_address().await?,
+        unused_address().await?,
+    );
     let port: ServicePortId = format!("demo/echo:{}", client.port()).parse()?;
     let mut west_config = config(&[("west", &west), ("east", &east)])?;
-    west_config.ingress.insert(port.clone(), route(server, false));
+    west_config
+        .ingress
+        .insert(port.clone(), route(server, false));
     let expect = ExpectedPeer::OneOf([infra::gateway_id(west.domain())].into());
-    let via = Via::Mtls { sni: port.sni(), trust_domain: west.domain().clone(), expect };
-    let target = Target { address: far, weight: 1, cluster: "west".parse()?, via };
+    let via = Via::Mtls {
+        sni: port.sni(),
+        trust_domain: west.domain().clone(),
+        expect,
+    };
+    let target = Target {
+        address: far,
+        weight: 1,
+        cluster: "west".parse()?,
+        via,
+    };
     let mut east_config = config(&[("east", &east), ("west", &west)])?;
     let listener = EgressListener {
         vip: vec![client.ip()],
@@ -36,22 +51,39 @@ pub(super) async fn isthmus(directory: &Path, server: SocketAddr) -> anyhow::Res
         app: AppProtocol::Tcp,
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: false,
-        groups: Arc::new(vec![TargetGroup { targets: vec![target] }]),
+        groups: Arc::new(vec![TargetGroup {
+            targets: vec![target],
+        }]),
     };
     east_config.egress.insert(port, listener);
     let (far, far_agent) = start_gateway(&directory.join("west"), far, west, &west_config).await?;
-    let (near, near_agent) = start_gateway(&directory.join("east"), near, east, &east_config).await?;
-    Relay::new(client, FIRST_MESSAGE.into(), vec![near, far], vec![near_agent, far_agent]).await
+    let (near, near_agent) =
+        start_gateway(&directory.join("east"), near, east, &east_config).await?;
+    Relay::new(
+        client,
+        FIRST_MESSAGE.into(),
+        vec![near, far],
+        vec![near_agent, far_agent],
+    )
+    .await
 }
 
 /// The same with HAProxy. `None` if it is not installed.
 pub(super) async fn haproxy(directory: &Path, server: SocketAddr) -> anyhow::Result<Option<Relay>> {
     // P-256 and X25519 are much faster with OpenSSL than its default, P-384.
-    let CertifiedKey { cert, signing_key } = rcgen::generate_simple_self_signed(["lab".to_owned()])?;
-    let (file, ca_file) = (directory.join("haproxy.pem"), directory.join("haproxy-ca.pem"));
+    let CertifiedKey { cert, signing_key } =
+        rcgen::generate_simple_self_signed(["lab".to_owned()])?;
+    let (file, ca_file) = (
+        directory.join("haproxy.pem"),
+        directory.join("haproxy-ca.pem"),
+    );
     std::fs::write(&file, cert.pem() + &signing_key.serialize_pem())?;
     std::fs::write(&ca_file, cert.pem())?;
-    let tls = format!("ssl crt {} ca-file {} verify required", file.display(), ca_file.display());
+    let tls = format!(
+        "ssl crt {} ca-file {} verify required",
+        file.display(),
+        ca_file.display()
+    );
     let (far, client) = (unused_address().await?, unused_address().await?);
     let start = |name: &str, bind: String, server: String| {
         let config = format!(
@@ -63,7 +95,15 @@ pub(super) async fn haproxy(directory: &Path, server: SocketAddr) -> anyhow::Res
         Program::start_peer(Command::new("haproxy").arg("-db").arg("-f").arg(file))
     };
     let near = start("near.cfg", client.to_string(), format!("{far} {tls}"))?;
-    let far = start("far.cfg", format!("{far} {tls} curves X25519:P-256"), server.to_string())?;
-    let (Some(near), Some(far)) = (near, far) else { return Ok(None) };
-    Relay::new(client, FIRST_MESSAGE.into(), vec![near, far], Vec::new()).await.map(Some)
+    let far = start(
+        "far.cfg",
+        format!("{far} {tls} curves X25519:P-256"),
+        server.to_string(),
+    )?;
+    let (Some(near), Some(far)) = (near, far) else {
+        return Ok(None);
+    };
+    Relay::new(client, FIRST_MESSAGE.into(), vec![near, far], Vec::new())
+        .await
+        .map(Some)
 }

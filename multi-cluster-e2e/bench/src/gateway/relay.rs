@@ -37,12 +37,16 @@ impl Relay {
         let (ca, address) = (new_ca("west")?, unused_address().await?);
         let mut config = config(&[("west", &ca)])?;
         config.ingress.insert(port.clone(), route(server, true));
-        let (process, agent) = start_gateway(&directory.join("relay"), address, ca, &config).await?;
+        let (process, agent) =
+            start_gateway(&directory.join("relay"), address, ca, &config).await?;
         Self::new(address, hello(&port)?, vec![process], vec![agent]).await
     }
 
     /// The same with HAProxy. `None` if it is not installed.
-    pub(crate) async fn haproxy(directory: &Path, server: SocketAddr) -> anyhow::Result<Option<Self>> {
+    pub(crate) async fn haproxy(
+        directory: &Path,
+        server: SocketAddr,
+    ) -> anyhow::Result<Option<Self>> {
         let (port, address) = (service()?, unused_address().await?);
         let config = format!(
             "global\n  maxconn 9000\ndefaults\n  mode tcp\n  timeout connect 5s\n  timeout client 1h\n  timeout server 1h\n\
@@ -52,11 +56,14 @@ impl Relay {
         );
         let file = directory.join("haproxy.cfg");
         std::fs::write(&file, config)?;
-        let Some(process) = Program::start_peer(Command::new("haproxy").arg("-db").arg("-f").arg(file))?
+        let Some(process) =
+            Program::start_peer(Command::new("haproxy").arg("-db").arg("-f").arg(file))?
         else {
             return Ok(None);
         };
-        Self::new(address, hello(&port)?, vec![process], Vec::new()).await.map(Some)
+        Self::new(address, hello(&port)?, vec![process], Vec::new())
+            .await
+            .map(Some)
     }
 
     /// Waits until connections are relayed.
@@ -66,13 +73,20 @@ impl Relay {
         processes: Vec<Program>,
         agents: Vec<Agent>,
     ) -> anyhow::Result<Self> {
-        let relay = Self { address, hello, processes, _agents: agents };
+        let relay = Self {
+            address,
+            hello,
+            processes,
+            _agents: agents,
+        };
         let relayed = async {
             while load::open(relay.address, &relay.hello, 1).await.is_err() {
                 sleep(Duration::from_millis(50)).await;
             }
         };
-        timeout(START_TIMEOUT, relayed).await.context("the program relays no connections")?;
+        timeout(START_TIMEOUT, relayed)
+            .await
+            .context("the program relays no connections")?;
         Ok(relay)
     }
 
@@ -94,7 +108,10 @@ pub(crate) async fn start_gateway(
     ca: DomainCa,
     config: &GatewayConfig,
 ) -> anyhow::Result<(Program, Agent)> {
-    let listeners = format!("listen = \"{address}\"\nhttp_listen = \"{}\"", unused_address().await?);
+    let listeners = format!(
+        "listen = \"{address}\"\nhttp_listen = \"{}\"",
+        unused_address().await?
+    );
     start_gateway_with(directory, &listeners, ca, config).await
 }
 
@@ -118,7 +135,11 @@ pub(crate) async fn start_gateway_with(
 /// Starts the gateway whose configuration file is in `directory`.
 pub(crate) fn run_gateway(directory: &Path) -> anyhow::Result<Program> {
     let program = Binaries::locate()?.program("isthmus-gateway")?;
-    Ok(Program::start(Command::new(program).arg("--config").arg(directory.join("gateway.toml")))?)
+    Ok(Program::start(
+        Command::new(program)
+            .arg("--config")
+            .arg(directory.join("gateway.toml")),
+    )?)
 }
 
 fn service() -> anyhow::Result<ServicePortId> {

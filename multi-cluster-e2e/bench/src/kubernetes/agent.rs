@@ -30,13 +30,21 @@ pub(crate) async fn launch(
     let cluster = plan_cluster(lab, ports, name, lab.cluster("south")?)?;
     let dir = lab.layout().cluster(name);
     create_private_dir(&dir)?;
-    let token = lab.operator()?.create_token(&cluster.id, TOKEN_SECONDS).await?.token;
+    let token = lab
+        .operator()?
+        .create_token(&cluster.id, TOKEN_SECONDS)
+        .await?
+        .token;
     write_secret(&dir.join("join-token"), &token)?;
     let path = dir.join("agent.toml");
     let config = agent_toml(lab, &cluster, &dir, &api.kubeconfig("admin")?);
     write_secret(&path, &format!("{config}{options}"))?;
     let args = vec![OsString::from("--config"), path.into()];
-    lab.launch(&cluster.agent_name(), lab.binaries().program("isthmus-agent")?, args)?;
+    lab.launch(
+        &cluster.agent_name(),
+        lab.binaries().program("isthmus-agent")?,
+        args,
+    )?;
     Ok(cluster)
 }
 
@@ -67,8 +75,20 @@ fn plan_cluster(
 }
 
 fn agent_toml(lab: &Lab, cluster: &LabCluster, dir: &Path, kubeconfig: &Path) -> String {
-    let servers: Vec<String> = lab.topology().api_addresses().iter().map(ToString::to_string).collect();
-    let LabCluster { id, dns, agent_http, agent_socket, gateway, .. } = cluster;
+    let servers: Vec<String> = lab
+        .topology()
+        .api_addresses()
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    let LabCluster {
+        id,
+        dns,
+        agent_http,
+        agent_socket,
+        gateway,
+        ..
+    } = cluster;
     let (data, token) = (dir.join("data"), dir.join("join-token"));
     format!(
         "cluster = '{id}'\nclusterset = '{}'\ndata_dir = '{}'\nip_families = ['IPv4']\n\

@@ -37,14 +37,20 @@ impl Clusterset {
     /// Starts all processes, and creates the namespace in both API servers.
     pub(super) async fn start() -> anyhow::Result<Self> {
         eprintln!("starting two API servers, three federation servers, three agents and an Envoy");
-        let (east, west) =
-            tokio::try_join!(ApiServer::start(Options::default()), ApiServer::start(Options::default()))?;
+        let (east, west) = tokio::try_join!(
+            ApiServer::start(Options::default()),
+            ApiServer::start(Options::default())
+        )?;
         for cluster in [&east, &west] {
             cluster.install_crds(&crds::ours()?).await?;
             cluster.objects().await?.create_namespace(NAMESPACE).await?;
         }
         let south = vec!["south".parse()?];
-        let spec = LabSpec { clusters: south, ports: PortChoice::Random, ..LabSpec::default() };
+        let spec = LabSpec {
+            clusters: south,
+            ports: PortChoice::Random,
+            ..LabSpec::default()
+        };
         let lab = Lab::temporary(spec).await?;
         let started = start_agents(&lab, &east, &west).await;
         let (agents, envoy_admin) = match started {
@@ -56,7 +62,14 @@ impl Clusterset {
             }
         };
         let west_objects = west.objects().await?;
-        Ok(Self { lab, east, west, west_objects, agents, envoy_admin })
+        Ok(Self {
+            lab,
+            east,
+            west,
+            west_objects,
+            agents,
+            envoy_admin,
+        })
     }
 
     /// Stops all processes.
@@ -78,9 +91,14 @@ impl Clusterset {
             let check = || async {
                 let status = self.lab.observer().status(*agent).await?;
                 let controller = status.pointer("/kubernetes/controller/status");
-                let is_zero = |field| controller.and_then(|status| status.get(field)?.as_u64()) == Some(0);
+                let is_zero =
+                    |field| controller.and_then(|status| status.get(field)?.as_u64()) == Some(0);
                 let idle = is_zero("pending") && is_zero("in_flight");
-                Ok(if idle { Condition::Met(()) } else { Condition::NotMet(format!("{controller:?}")) })
+                Ok(if idle {
+                    Condition::Met(())
+                } else {
+                    Condition::NotMet(format!("{controller:?}"))
+                })
             };
             wait_until("an agent to be idle", timeout, check).await?;
         }
@@ -94,8 +112,10 @@ impl Clusterset {
 
     /// Exports the same services in `south`.
     pub(super) fn export_in_south(&self, services: &[Service]) -> anyhow::Result<()> {
-        let namespace = format!("apiVersion: v1\nkind: Namespace\nmetadata: {{name: {NAMESPACE}}}\n");
-        self.lab.save_manifest_text("south", "bench.yaml", &namespace)?;
+        let namespace =
+            format!("apiVersion: v1\nkind: Namespace\nmetadata: {{name: {NAMESPACE}}}\n");
+        self.lab
+            .save_manifest_text("south", "bench.yaml", &namespace)?;
         services.iter().try_for_each(|service| {
             self.lab.save_manifest_text(
                 "south",
@@ -107,8 +127,8 @@ impl Clusterset {
 }
 
 fn with_logs(lab: &Lab, error: &anyhow::Error) -> anyhow::Error {
-    let tails =
-        ["east-agent", "west-agent"].map(|name| format!("last log lines of {name}:\n{}", lab.log_tail(name)));
+    let tails = ["east-agent", "west-agent"]
+        .map(|name| format!("last log lines of {name}:\n{}", lab.log_tail(name)));
     anyhow::anyhow!("{error:#}\n{}", tails.join("\n"))
 }
 
@@ -125,16 +145,35 @@ async fn start_agents(
         clusters.push(agent::launch(lab, &mut ports, name, api, "").await?);
     }
     for cluster in &clusters {
-        lab.wait_ready(&cluster.agent_name(), cluster.agent_http).await?;
+        lab.wait_ready(&cluster.agent_name(), cluster.agent_http)
+            .await?;
     }
     let east = clusters.first().context("there is no cluster")?;
     let ip = east.agent_http.ip();
-    let addresses = LabEnvoy { inbound: None, outbound: ports.pick(ip, 0)?, admin: ports.pick(ip, 0)? };
-    let meta = NodeMeta { outbound: Some(addresses.outbound), ..NodeMeta::default() };
-    let spec =
-        EnvoySpec { name: east.envoy_name(), admin: addresses.admin, meta, protocol: XdsProtocol::Delta };
+    let addresses = LabEnvoy {
+        inbound: None,
+        outbound: ports.pick(ip, 0)?,
+        admin: ports.pick(ip, 0)?,
+    };
+    let meta = NodeMeta {
+        outbound: Some(addresses.outbound),
+        ..NodeMeta::default()
+    };
+    let spec = EnvoySpec {
+        name: east.envoy_name(),
+        admin: addresses.admin,
+        meta,
+        protocol: XdsProtocol::Delta,
+    };
     envoy::start(lab, east, spec)?;
-    let check = || async { Ok(Condition::from_result(lab.observer().get(addresses.admin, "/ready").await)) };
+    let check = || async {
+        Ok(Condition::from_result(
+            lab.observer().get(addresses.admin, "/ready").await,
+        ))
+    };
     wait_until("the Envoy of east to be ready", ENVOY_READY, check).await?;
-    Ok((clusters.iter().map(|cluster| cluster.agent_http).collect(), addresses.admin))
+    Ok((
+        clusters.iter().map(|cluster| cluster.agent_http).collect(),
+        addresses.admin,
+    ))
 }

@@ -33,8 +33,15 @@ pub(super) enum EndpointCount {
 
 impl EnvoyView {
     pub(super) fn new(admin: SocketAddr, endpoint_count: EndpointCount) -> anyhow::Result<Self> {
-        let http = reqwest::Client::builder().no_proxy().tcp_nodelay(true).timeout(Duration::from_secs(5));
-        Ok(Self { http: http.build()?, admin, endpoint_count })
+        let http = reqwest::Client::builder()
+            .no_proxy()
+            .tcp_nodelay(true)
+            .timeout(Duration::from_secs(5));
+        Ok(Self {
+            http: http.build()?,
+            admin,
+            endpoint_count,
+        })
     }
 
     /// Fails unless the Envoy is ready.
@@ -46,12 +53,18 @@ impl EnvoyView {
 
     /// Waits until the Envoy has the present endpoints of a service. Returns when it applied them, to half a
     /// millisecond.
-    pub(super) async fn wait_applied(&self, service: &Service, timeout: Duration) -> anyhow::Result<Instant> {
+    pub(super) async fn wait_applied(
+        &self,
+        service: &Service,
+        timeout: Duration,
+    ) -> anyhow::Result<Instant> {
         let start = Instant::now();
         loop {
             let dump = self.endpoints(&service.name).await?;
             let current = match self.endpoint_count {
-                EndpointCount::Listed => count(&dump, "/endpoint/additional_addresses/0", GATEWAY_PORT),
+                EndpointCount::Listed => {
+                    count(&dump, "/endpoint/additional_addresses/0", GATEWAY_PORT)
+                }
                 EndpointCount::Endpoints => count(&dump, "/endpoint", TARGET_PORT),
             };
             if current == service.ready() as u64 {
@@ -74,13 +87,23 @@ impl EnvoyView {
         // The filter is a regular expression, in which a dot matches any character.
         let filter = format!("{}.*update_time$", name.replace('|', "."));
         let url = format!("http://{}/stats?format=json&filter={filter}", self.admin);
-        let response = self.http.get(url).send().await.context("the Envoy does not respond")?;
+        let response = self
+            .http
+            .get(url)
+            .send()
+            .await
+            .context("the Envoy does not respond")?;
         let stats: Value = serde_json::from_slice(&response.bytes().await?)?;
         let now = (Instant::now(), SystemTime::now());
         let applied = update_time(&stats, &name)
             .with_context(|| format!("the Envoy has no update_time of {service}"))?;
-        let ago = now.1.duration_since(UNIX_EPOCH + applied + ROUNDING_ERROR).unwrap_or_default();
-        now.0.checked_sub(ago).context("the update is older than the uptime of this machine")
+        let ago = now
+            .1
+            .duration_since(UNIX_EPOCH + applied + ROUNDING_ERROR)
+            .unwrap_or_default();
+        now.0
+            .checked_sub(ago)
+            .context("the update is older than the uptime of this machine")
     }
 
     async fn endpoints(&self, service: &str) -> anyhow::Result<Value> {
@@ -90,14 +113,21 @@ impl EnvoyView {
             "http://{}/config_dump?include_eds&resource=dynamic_endpoint_configs&name_regex={name}",
             self.admin
         );
-        let response = self.http.get(url).send().await.context("the Envoy does not respond")?;
+        let response = self
+            .http
+            .get(url)
+            .send()
+            .await
+            .context("the Envoy does not respond")?;
         Ok(serde_json::from_slice(&response.bytes().await?)?)
     }
 }
 
 /// Counts the healthy endpoints whose address below the JSON pointer `at` has this port, anywhere in a dump.
 fn count(dump: &Value, at: &str, port: u16) -> u64 {
-    let found_port = dump.pointer(&format!("{at}/address/socket_address/port_value")).and_then(Value::as_u64);
+    let found_port = dump
+        .pointer(&format!("{at}/address/socket_address/port_value"))
+        .and_then(Value::as_u64);
     let health = dump.get("health_status").and_then(Value::as_str);
     match dump {
         _ if found_port == Some(port.into()) => {
@@ -116,7 +146,10 @@ fn update_time(stats: &Value, prefix: &str) -> Option<Duration> {
         let name = stat.get("name").and_then(Value::as_str);
         name.is_some_and(|name| name.starts_with(prefix) && name.ends_with(".update_time"))
     };
-    stats.filter(matches).find_map(|stat| stat.get("value")?.as_u64()).map(Duration::from_millis)
+    stats
+        .filter(matches)
+        .find_map(|stat| stat.get("value")?.as_u64())
+        .map(Duration::from_millis)
 }
 
 #[cfg(test)]
@@ -135,7 +168,10 @@ mod tests {
         let dump = json!({"configs": [{"endpoint_config": {"endpoints": [
             {"lb_endpoints": [endpoint(1, 5)]}, {"lb_endpoints": [endpoint(2, 7)]},
         ]}}]});
-        assert_eq!((count(&dump, "/endpoint", 2), count(&dump, "/endpoint", 3)), (1, 0));
+        assert_eq!(
+            (count(&dump, "/endpoint", 2), count(&dump, "/endpoint", 3)),
+            (1, 0)
+        );
         let mut unhealthy = endpoint(2, 7);
         unhealthy["health_status"] = json!("UNHEALTHY");
         assert_eq!(count(&unhealthy, "/endpoint", 2), 0);

@@ -36,7 +36,8 @@ impl Drop for Imports {
 impl Imports {
     pub(super) fn watch(client: Client) -> Self {
         let kind = GroupVersionKind::gvk("multicluster.x-k8s.io", "v1beta1", "ServiceImport");
-        let api = Api::<DynamicObject>::namespaced_with(client, NAMESPACE, &ApiResource::from_gvk(&kind));
+        let api =
+            Api::<DynamicObject>::namespaced_with(client, NAMESPACE, &ApiResource::from_gvk(&kind));
         let (sender, ready) = watch::channel(ReadyTimes::new());
         let task = tokio::spawn(record(api, Arc::new(sender)));
         Self { ready, task }
@@ -45,7 +46,10 @@ impl Imports {
     /// Waits until an import is ready, and returns when that was. `None` after a timeout.
     pub(super) async fn wait_ready(&self, name: &str, limit: Duration) -> Option<Instant> {
         let mut ready = self.ready.clone();
-        let ready = timeout(limit, ready.wait_for(|ready| ready.contains_key(name))).await.ok()?.ok()?;
+        let ready = timeout(limit, ready.wait_for(|ready| ready.contains_key(name)))
+            .await
+            .ok()?
+            .ok()?;
         ready.get(name).copied()
     }
 
@@ -58,11 +62,21 @@ impl Imports {
         let mut ready = self.ready.clone();
         let all = |ready: &ReadyTimes| names.clone().all(|name| ready.contains_key(name));
         if let Ok(Ok(ready)) = timeout(limit, ready.wait_for(all)).await {
-            return Ok(names.filter_map(|name| ready.get(name)).max().copied().unwrap_or_else(Instant::now));
+            return Ok(names
+                .filter_map(|name| ready.get(name))
+                .max()
+                .copied()
+                .unwrap_or_else(Instant::now));
         }
         let ready = self.ready.borrow();
-        let (all, missing) = (names.clone().count(), names.filter(|name| !ready.contains_key(*name)).count());
-        bail!("{missing} of {all} ServiceImports are not ready after {} s", limit.as_secs())
+        let (all, missing) = (
+            names.clone().count(),
+            names.filter(|name| !ready.contains_key(*name)).count(),
+        );
+        bail!(
+            "{missing} of {all} ServiceImports are not ready after {} s",
+            limit.as_secs()
+        )
     }
 }
 
@@ -88,9 +102,12 @@ async fn record(api: Api<DynamicObject>, ready: Arc<watch::Sender<ReadyTimes>>) 
 }
 
 fn is_ready(import: &Value) -> bool {
-    let conditions = import.pointer("/status/conditions").and_then(Value::as_array);
-    let has =
-        |condition: &Value, key: &str, value: &str| condition.get(key).and_then(Value::as_str) == Some(value);
+    let conditions = import
+        .pointer("/status/conditions")
+        .and_then(Value::as_array);
+    let has = |condition: &Value, key: &str, value: &str| {
+        condition.get(key).and_then(Value::as_str) == Some(value)
+    };
     conditions
         .into_iter()
         .flatten()
@@ -104,8 +121,7 @@ mod tests {
 
     #[test]
     fn import_is_ready_if_its_condition_is() {
-        let with =
-            |kind: &str, status: &str| json!({"status": {"conditions": [{"type": kind, "status": status}]}});
+        let with = |kind: &str, status: &str| json!({"status": {"conditions": [{"type": kind, "status": status}]}});
         assert!(is_ready(&with("Ready", "True")));
         assert!(!is_ready(&with("Ready", "False")));
         assert!(!is_ready(&with("Accepted", "True")));

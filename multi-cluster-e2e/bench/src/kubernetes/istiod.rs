@@ -54,18 +54,25 @@ pub(super) async fn measure(
     services: &[Service],
     samples: usize,
 ) -> anyhow::Result<Vec<(Debounce, Samples)>> {
-    let (east, west) =
-        tokio::try_join!(ApiServer::start(Options::default()), ApiServer::start(Options::default()))?;
+    let (east, west) = tokio::try_join!(
+        ApiServer::start(Options::default()),
+        ApiServer::start(Options::default())
+    )?;
     let west_objects = west.objects().await?;
     west_objects.create_namespace(NAMESPACE).await?;
     create_services(&west_objects, services).await?;
     let east_objects = east.objects().await?;
     east_objects.create_namespace(SYSTEM).await?;
-    east_objects.apply(remote_secret(&west.kubeconfig_text("admin", west.ca()))).await?;
+    east_objects
+        .apply(remote_secret(&west.kubeconfig_text("admin", west.ca())))
+        .await?;
     let kubeconfig = east.kubeconfig("admin")?;
     let (mut services, mut measured) = (services.to_vec(), Vec::new());
     for debounce in [Debounce::Default, Debounce::Off] {
-        eprintln!("measuring {samples} endpoint changes with {}", debounce.peer());
+        eprintln!(
+            "measuring {samples} endpoint changes with {}",
+            debounce.peer()
+        );
         let peer = Peer::start(program, &kubeconfig, debounce)?;
         let times = peer.measure(&west_objects, &mut services, samples).await;
         let times = times.map_err(|error| peer.with_logs(&error));
@@ -113,8 +120,16 @@ impl Peer {
         write_secret(&bootstrap, &bootstrap_json(xds, admin).to_string())?;
         let supervisor = Supervisor::new(reaper);
         supervisor.remove_on_death(dir.path().to_owned());
-        let peer = Self { supervisor, dir, admin };
-        let eds = if debounce == Debounce::Off { "false" } else { "true" };
+        let peer = Self {
+            supervisor,
+            dir,
+            admin,
+        };
+        let eds = if debounce == Debounce::Off {
+            "false"
+        } else {
+            "true"
+        };
         let environment = [
             ("CLUSTER_ID", "east"),
             ("POD_NAME", ISTIOD),
@@ -124,9 +139,16 @@ impl Peer {
             ("PILOT_ENABLE_ALPN_FILTER", "false"),
             ("PILOT_ENABLE_EDS_DEBOUNCE", eds),
         ];
-        let mut args: Vec<OsString> =
-            environment.iter().map(|(name, value)| format!("{name}={value}").into()).collect();
-        args.extend([program.into(), "discovery".into(), "--kubeconfig".into(), kubeconfig.into()]);
+        let mut args: Vec<OsString> = environment
+            .iter()
+            .map(|(name, value)| format!("{name}={value}").into())
+            .collect();
+        args.extend([
+            program.into(),
+            "discovery".into(),
+            "--kubeconfig".into(),
+            kubeconfig.into(),
+        ]);
         args.extend(["--meshConfig".into(), mesh.into()]);
         let flags = [
             format!("--grpcAddr={xds}"),
@@ -138,7 +160,14 @@ impl Peer {
         ];
         args.extend(flags.map(OsString::from));
         peer.launch(ISTIOD, PathBuf::from("/usr/bin/env"), args)?;
-        let flags = ["--disable-hot-restart", "--concurrency", "1", "--log-level", "warning", "-c"];
+        let flags = [
+            "--disable-hot-restart",
+            "--concurrency",
+            "1",
+            "--log-level",
+            "warning",
+            "-c",
+        ];
         let mut args: Vec<OsString> = flags.into_iter().map(OsString::from).collect();
         args.push(bootstrap.into());
         peer.launch(ENVOY, Binaries::envoy()?, args)?;
@@ -147,7 +176,14 @@ impl Peer {
 
     fn launch(&self, name: &str, program: PathBuf, args: Vec<OsString>) -> anyhow::Result<()> {
         let log = self.log(name);
-        self.supervisor.launch(ProcessSpec { name: name.to_owned(), program, args, log }).map(drop)
+        self.supervisor
+            .launch(ProcessSpec {
+                name: name.to_owned(),
+                program,
+                args,
+                log,
+            })
+            .map(drop)
     }
 
     async fn measure(
@@ -167,7 +203,10 @@ impl Peer {
         };
         wait_until("istiod and its Envoy to be ready", READY_TIMEOUT, check).await?;
         for service in services.iter() {
-            envoy.wait_applied(service, SETUP_TIMEOUT).await.context("the Envoy of istiod is incomplete")?;
+            envoy
+                .wait_applied(service, SETUP_TIMEOUT)
+                .await
+                .context("the Envoy of istiod is incomplete")?;
         }
         let (_, apply_times) = change_endpoints(west, &envoy, services, samples).await?;
         Ok(apply_times)
@@ -181,7 +220,10 @@ impl Peer {
         let tail = |name: &str| {
             let log = std::fs::read_to_string(self.log(name)).unwrap_or_default();
             let lines: Vec<&str> = log.lines().collect();
-            let end = lines.get(lines.len().saturating_sub(12)..).unwrap_or_default().join("\n");
+            let end = lines
+                .get(lines.len().saturating_sub(12)..)
+                .unwrap_or_default()
+                .join("\n");
             format!("last log lines of {name}:\n{end}")
         };
         anyhow::anyhow!("{error:#}\n{}\n{}", tail(ISTIOD), tail(ENVOY))

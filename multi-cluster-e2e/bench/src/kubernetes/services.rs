@@ -24,17 +24,25 @@ pub(crate) struct Service {
 /// Creates services with this total number of endpoints.
 pub(crate) fn services(count: usize, endpoints: usize) -> Vec<Service> {
     let endpoints_of = |number| endpoints / count + usize::from(number < endpoints % count);
-    (0..count).map(|number| Service::new(format!("s{number}"), number, endpoints_of(number))).collect()
+    (0..count)
+        .map(|number| Service::new(format!("s{number}"), number, endpoints_of(number)))
+        .collect()
 }
 
 /// Creates services with one endpoint each.
 pub(crate) fn single_endpoint_services(prefix: &str, count: usize) -> Vec<Service> {
-    (0..count).map(|number| Service::new(format!("{prefix}{number}"), number, 1)).collect()
+    (0..count)
+        .map(|number| Service::new(format!("{prefix}{number}"), number, 1))
+        .collect()
 }
 
 impl Service {
     fn new(name: String, number: usize, endpoints: usize) -> Self {
-        Self { name, number, endpoints: vec![true; endpoints] }
+        Self {
+            name,
+            number,
+            endpoints: vec![true; endpoints],
+        }
     }
 
     /// Number of ready endpoints.
@@ -61,7 +69,10 @@ impl Service {
     pub(crate) fn slice(&self) -> Value {
         let mut metadata = self.metadata(&self.slice_name());
         if let Some(metadata) = metadata.as_object_mut() {
-            metadata.insert("labels".to_owned(), json!({"kubernetes.io/service-name": self.name}));
+            metadata.insert(
+                "labels".to_owned(),
+                json!({"kubernetes.io/service-name": self.name}),
+            );
         }
         json!({
             "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata,
@@ -73,7 +84,12 @@ impl Service {
     /// The field `endpoints` of the EndpointSlice.
     pub(crate) fn endpoints(&self) -> Value {
         let endpoint = |(index, ready): (usize, &bool)| {
-            let address = format!("10.{}.{}.{}", 1 + self.number / 250, self.number % 250, index % 250 + 1);
+            let address = format!(
+                "10.{}.{}.{}",
+                1 + self.number / 250,
+                self.number % 250,
+                index % 250 + 1
+            );
             json!({"addresses": [address], "conditions": {"ready": ready}})
         };
         self.endpoints.iter().enumerate().map(endpoint).collect()
@@ -99,7 +115,13 @@ impl Service {
     /// Manifest that exports the service in `south`, with as many endpoints.
     pub(crate) fn south_yaml(&self) -> String {
         let name = &self.name;
-        let endpoint = |index| format!("{{addresses: [\"10.200.{}.{}\"]}}", index / 250, index % 250 + 1);
+        let endpoint = |index| {
+            format!(
+                "{{addresses: [\"10.200.{}.{}\"]}}",
+                index / 250,
+                index % 250 + 1
+            )
+        };
         let endpoints: Vec<String> = (0..self.endpoints.len()).map(endpoint).collect();
         let endpoints = endpoints.join(", ");
         let mut yaml = String::new();

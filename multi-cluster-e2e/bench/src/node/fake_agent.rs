@@ -64,17 +64,23 @@ impl FakeAgent {
             update: watch::Sender::default(),
             report: watch::Sender::default(),
         };
-        let incoming = LocalIncoming::bind(&LocalAddr::Unix(directory.path().join("agent.sock"))).await?;
+        let incoming =
+            LocalIncoming::bind(&LocalAddr::Unix(directory.path().join("agent.sock"))).await?;
         let server = Server::builder()
             .add_service(NodeControlServer::new(service.clone()))
             .serve_with_incoming(incoming);
-        let (file, path) = (directory.path().join("node.toml"), directory.path().display());
+        let (file, path) = (
+            directory.path().join("node.toml"),
+            directory.path().display(),
+        );
         let host = format!(
             "{{agent = 'unix:{path}/agent.sock', agent_ca = '', agent_token_file = '', lock_dir = '{path}'}}"
         );
         std::fs::write(
             &file,
-            format!("http_listen = '127.0.0.1:0'\nmax_connections = 20000\nhost.kubernetes = {host}\n"),
+            format!(
+                "http_listen = '127.0.0.1:0'\nmax_connections = 20000\nhost.kubernetes = {host}\n"
+            ),
         )?;
         let proxy = Program::start(
             Command::new(Binaries::locate()?.program("isthmus-node")?)
@@ -83,7 +89,11 @@ impl FakeAgent {
                 .arg(file),
         )?;
         Ok((
-            Self { service, _task: AbortOnDropHandle::new(tokio::spawn(server)), _directory: directory },
+            Self {
+                service,
+                _task: AbortOnDropHandle::new(tokio::spawn(server)),
+                _directory: directory,
+            },
             proxy,
         ))
     }
@@ -98,15 +108,29 @@ impl FakeAgent {
         let routes = (0..services).map(|index| {
             let host = format!("service-{index}.demo.svc.cluster.local");
             let target = |address| {
-                Target::new((address, PORT).into(), parse("west"), Via::sidecar(PORT, &host, [identity()]))
+                Target::new(
+                    (address, PORT).into(),
+                    parse("west"),
+                    Via::sidecar(PORT, &host, [identity()]),
+                )
             };
             let mut route = Route::to(endpoints(index).map(target).collect());
             route.service = Some((parse(&format!("demo/service-{index}")), host.into()));
-            (SocketAddr::from((Ipv4Addr::from_bits(0x0a60_0000 + index), PORT)), route)
+            (
+                SocketAddr::from((Ipv4Addr::from_bits(0x0a60_0000 + index), PORT)),
+                route,
+            )
         });
-        let peers = (0..services)
-            .flat_map(endpoints)
-            .map(|address| (address, Peer { id: identity(), mtls: PortSet::all(), reads_http: false }));
+        let peers = (0..services).flat_map(endpoints).map(|address| {
+            (
+                address,
+                Peer {
+                    id: identity(),
+                    mtls: PortSet::all(),
+                    reads_http: false,
+                },
+            )
+        });
         let changes = json!({
             "is_complete": true,
             "federation": Federation { trust: config(&[("west", &self.service.ca)])?.trust.into(), exports: Arc::default() },
@@ -119,10 +143,16 @@ impl FakeAgent {
 
     /// Returns when the new pods are redirected.
     pub(super) async fn replace(&self, old: &[FakePod], new: &[FakePod]) -> anyhow::Result<()> {
-        let (removed, added) =
-            (old.iter().map(|pod| (&pod.uid, None)), new.iter().map(|pod| (&pod.uid, Some(pod_config(pod)))));
+        let (removed, added) = (
+            old.iter().map(|pod| (&pod.uid, None)),
+            new.iter().map(|pod| (&pod.uid, Some(pod_config(pod)))),
+        );
         let pods = Vec::from_iter(removed.chain(added));
-        self.send(&json!({"is_complete": false, "routes": [], "peers": [], "pods": pods}), new).await
+        self.send(
+            &json!({"is_complete": false, "routes": [], "peers": [], "pods": pods}),
+            new,
+        )
+        .await
     }
 
     async fn send(&self, changes: &Value, pods: &[FakePod]) -> anyhow::Result<()> {
@@ -132,8 +162,10 @@ impl FakeAgent {
             changes: serde_json::to_vec(changes)?,
         }));
         let mut reports = self.service.report.subscribe();
-        let redirected =
-            reports.wait_for(|report| pods.iter().all(|pod| report.redirected.contains_key(&pod.uid)));
+        let redirected = reports.wait_for(|report| {
+            pods.iter()
+                .all(|pod| report.redirected.contains_key(&pod.uid))
+        });
         drop(
             tokio::time::timeout(Duration::from_secs(60), redirected)
                 .await
@@ -147,8 +179,12 @@ impl FakeAgent {
 fn pod_config(FakePod { uid, address, .. }: &FakePod) -> PodConfig {
     let mut policy = ConnectionPolicy::default();
     policy.required = PortSet::all();
-    let annotations = ["inbound", "outbound"]
-        .map(|direction| (format!("isthmus.dev/exclude-{direction}-ports"), EXCLUDED_PORTS.to_owned()));
+    let annotations = ["inbound", "outbound"].map(|direction| {
+        (
+            format!("isthmus.dev/exclude-{direction}-ports"),
+            EXCLUDED_PORTS.to_owned(),
+        )
+    });
     let member = Member {
         id: identity(),
         workload: Arc::default(),
@@ -160,8 +196,12 @@ fn pod_config(FakePod { uid, address, .. }: &FakePod) -> PodConfig {
     PodConfig {
         name: format!("demo/{uid}"),
         addresses: vec![(*address).into()],
-        network: PodNetwork { uid: uid.clone(), annotations: annotations.into(), ..PodNetwork::default() }
-            .into(),
+        network: PodNetwork {
+            uid: uid.clone(),
+            annotations: annotations.into(),
+            ..PodNetwork::default()
+        }
+        .into(),
         member: Some(member.into()),
     }
 }
@@ -180,15 +220,29 @@ impl NodeControl for Service {
             .map(move |report| drop(last.send_replace(report.unwrap_or_default())))
             .count();
         Ok(Response::new(
-            WatchStream::new(self.update.subscribe()).filter_map(ready).map(Ok).take_until(reports).boxed(),
+            WatchStream::new(self.update.subscribe())
+                .filter_map(ready)
+                .map(Ok)
+                .take_until(reports)
+                .boxed(),
         ))
     }
 
-    async fn issue(&self, request: Request<IssueRequest>) -> Result<Response<IssueResponse>, Status> {
-        let sign =
-            || anyhow::Ok(self.ca.issue(&verify_csr(&request.get_ref().csr)?, &identity(), lifetime())?);
+    async fn issue(
+        &self,
+        request: Request<IssueRequest>,
+    ) -> Result<Response<IssueResponse>, Status> {
+        let sign = || {
+            anyhow::Ok(self.ca.issue(
+                &verify_csr(&request.get_ref().csr)?,
+                &identity(),
+                lifetime(),
+            )?)
+        };
         let chain = sign().map_err(|error| Status::invalid_argument(error.to_string()))?;
-        Ok(Response::new(IssueResponse { chain: chain.iter().map(|part| part.to_vec()).collect() }))
+        Ok(Response::new(IssueResponse {
+            chain: chain.iter().map(|part| part.to_vec()).collect(),
+        }))
     }
 
     async fn called(&self, _: Request<CalledRequest>) -> Result<Response<CalledResponse>, Status> {

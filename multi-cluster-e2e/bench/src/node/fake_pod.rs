@@ -20,13 +20,18 @@ pub(super) struct FakePod {
 }
 
 pub(super) fn shell(script: &str) -> anyhow::Result<()> {
-    ensure!(Command::new("sh").args(["-ec", script]).status()?.success(), "failed: {script}");
+    ensure!(
+        Command::new("sh").args(["-ec", script]).status()?.success(),
+        "failed: {script}"
+    );
     Ok(())
 }
 
 impl FakePod {
     pub(super) async fn start(address: Ipv4Addr) -> anyhow::Result<Self> {
-        let mut roots = ["/sys/fs/cgroup", "/sys/fs/cgroup/pids"].map(Path::new).into_iter();
+        let mut roots = ["/sys/fs/cgroup", "/sys/fs/cgroup/pids"]
+            .map(Path::new)
+            .into_iter();
         let uid = format!("isthmus-bench-{:08x}", address.to_bits());
         let group = roots
             .find(|root| root.join("cgroup.procs").exists())
@@ -34,11 +39,24 @@ impl FakePod {
             .join(format!("pod{uid}"));
         fs::create_dir_all(&group)?;
         let process = Command::new("unshare")
-            .args(["--net", "sh", "-ec", "ip link set lo up; exec sleep infinity"])
+            .args([
+                "--net",
+                "sh",
+                "-ec",
+                "ip link set lo up; exec sleep infinity",
+            ])
             .spawn()?;
-        let mut pod = Self { uid, address, process, group };
+        let mut pod = Self {
+            uid,
+            address,
+            process,
+            group,
+        };
         while fs::read_to_string(format!("/proc/{}/comm", pod.process.id()))? != "sleep\n" {
-            ensure!(pod.process.try_wait()?.is_none(), "cannot create a network namespace");
+            ensure!(
+                pod.process.try_wait()?.is_none(),
+                "cannot create a network namespace"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         fs::write(pod.group.join("cgroup.procs"), pod.process.id().to_string())?;
@@ -72,7 +90,10 @@ impl FakePod {
 
 impl Drop for FakePod {
     fn drop(&mut self) {
-        let _ended =
-            self.process.kill().and_then(|()| self.process.wait()).and_then(|_| fs::remove_dir(&self.group));
+        let _ended = self
+            .process
+            .kill()
+            .and_then(|()| self.process.wait())
+            .and_then(|_| fs::remove_dir(&self.group));
     }
 }

@@ -26,20 +26,52 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Joins as `name`. `number` selects the server, so that clusters are spread over the servers.
     pub(super) async fn join(lab: &Lab, name: String, number: usize) -> anyhow::Result<Self> {
-        let addresses: Vec<String> = lab.topology().api_addresses().iter().map(ToString::to_string).collect();
-        let address = addresses.get(number % addresses.len().max(1)).context("the lab has no servers")?;
-        let token = lab.operator()?.create_token(&name.parse()?, TOKEN_SECONDS).await?.token.parse()?;
+        let addresses: Vec<String> = lab
+            .topology()
+            .api_addresses()
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        let address = addresses
+            .get(number % addresses.len().max(1))
+            .context("the lab has no servers")?;
+        let token = lab
+            .operator()?
+            .create_token(&name.parse()?, TOKEN_SECONDS)
+            .await?
+            .token
+            .parse()?;
         let servers = Servers::new(vec![address.clone()])?;
-        let joined = join(&servers, &token, &PrivateKey::generate()?, &Timing::default()).await?;
+        let joined = join(
+            &servers,
+            &token,
+            &PrivateKey::generate()?,
+            &Timing::default(),
+        )
+        .await?;
         let (bundles, _) = BundleSet::from_bundles([&joined.bundle]);
         let clusterset = joined.clusterset;
-        let authorize = Arc::new(FederationServers { clusterset: Some(clusterset.clone()) });
+        let authorize = Arc::new(FederationServers {
+            clusterset: Some(clusterset.clone()),
+        });
         let tls = client_config(ClientTls {
             identity: Some(SharedIdentity::new(joined.identity)),
-            server: ServerAuth::Bundles { bundles: SharedBundles::new(bundles), authorize },
+            server: ServerAuth::Bundles {
+                bundles: SharedBundles::new(bundles),
+                authorize,
+            },
             alpn: vec![b"h2".to_vec()],
         })?;
-        let channel = connect_tls(address.clone(), tls, ServerName::try_from("federation.isthmus")?);
-        Ok(Self { name, number, clusterset, channel })
+        let channel = connect_tls(
+            address.clone(),
+            tls,
+            ServerName::try_from("federation.isthmus")?,
+        );
+        Ok(Self {
+            name,
+            number,
+            clusterset,
+            channel,
+        })
     }
 }

@@ -61,8 +61,10 @@ impl Group {
         for number in 1..=MEMBERS {
             members.push((format!("etcd-{number}"), pick()?, pick()?));
         }
-        let cluster: Vec<String> =
-            members.iter().map(|(name, _, peers)| format!("{name}=http://{peers}")).collect();
+        let cluster: Vec<String> = members
+            .iter()
+            .map(|(name, _, peers)| format!("{name}=http://{peers}"))
+            .collect();
         for (name, clients, peers) in &members {
             let args = [
                 format!("--name={name}"),
@@ -76,7 +78,12 @@ impl Group {
             ];
             let args = args.into_iter().map(OsString::from).collect();
             let log = dir.path().join(format!("{name}.log"));
-            supervisor.launch(ProcessSpec { name: name.clone(), program: program.clone(), args, log })?;
+            supervisor.launch(ProcessSpec {
+                name: name.clone(),
+                program: program.clone(),
+                args,
+                log,
+            })?;
         }
         Ok(Self {
             supervisor,
@@ -87,18 +94,26 @@ impl Group {
 
     async fn measure(&self, options: &Options) -> anyhow::Result<Measured> {
         for number in 0..MEMBERS {
-            let check =
-                || async { Ok(Condition::from_result(self.writer(number, options.bytes)?.write().await)) };
+            let check = || async {
+                Ok(Condition::from_result(
+                    self.writer(number, options.bytes)?.write().await,
+                ))
+            };
             wait_until("etcd to have a leader", READY_TIMEOUT, check).await?;
         }
         let mut loads = Vec::new();
         for count in &options.writers {
             eprintln!("measuring {count} writers of etcd");
-            let writers: anyhow::Result<Vec<Writer>> =
-                (0..*count).map(|number| self.writer(number, options.bytes)).collect();
+            let writers: anyhow::Result<Vec<Writer>> = (0..*count)
+                .map(|number| self.writer(number, options.bytes))
+                .collect();
             loads.push(load::measure(&mut writers?, options.time).await?);
         }
-        Ok(Measured { loads, fan_out: self.fan_out(options).await?, follower_killed: None })
+        Ok(Measured {
+            loads,
+            fan_out: self.fan_out(options).await?,
+            follower_killed: None,
+        })
     }
 
     async fn fan_out(&self, options: &Options) -> anyhow::Result<Option<FanOut>> {
@@ -112,18 +127,31 @@ impl Group {
             watchers.push(Watcher::open(self.channel(number)?).await?);
         }
         eprintln!("measuring {} watchers of etcd", options.watchers);
-        fanout::measure(&mut writer, watchers, options.time).await.map(Some)
+        fanout::measure(&mut writer, watchers, options.time)
+            .await
+            .map(Some)
     }
 
     fn writer(&self, number: usize, bytes: usize) -> anyhow::Result<Writer> {
         let key = format!("w{number}").into_bytes();
-        let put = PutRequest { key, value: vec![b'x'; bytes] };
-        Ok(Writer { grpc: Grpc::new(self.channel(number)?), put })
+        let put = PutRequest {
+            key,
+            value: vec![b'x'; bytes],
+        };
+        Ok(Writer {
+            grpc: Grpc::new(self.channel(number)?),
+            put,
+        })
     }
 
     fn channel(&self, number: usize) -> anyhow::Result<Channel> {
-        let address = self.clients.get(number % MEMBERS).context("no such member")?;
-        Ok(Endpoint::from_shared(format!("http://{address}"))?.tcp_nodelay(true).connect_lazy())
+        let address = self
+            .clients
+            .get(number % MEMBERS)
+            .context("no such member")?;
+        Ok(Endpoint::from_shared(format!("http://{address}"))?
+            .tcp_nodelay(true)
+            .connect_lazy())
     }
 }
 
@@ -137,7 +165,9 @@ impl Write for Writer {
         self.grpc.ready().await?;
         let path = PathAndQuery::from_static("/etcdserverpb.KV/Put");
         let codec = ProstCodec::<PutRequest, PutResponse>::default();
-        self.grpc.unary(Request::new(self.put.clone()), path, codec).await?;
+        self.grpc
+            .unary(Request::new(self.put.clone()), path, codec)
+            .await?;
         Ok(())
     }
 }
@@ -154,20 +184,39 @@ impl Watcher {
         let mut grpc = Grpc::new(channel);
         grpc.ready().await?;
         let (requests, receiver) = mpsc::channel(1);
-        requests.send(WatchRequest { create: Some(WatchCreate { key: WATCHED.to_vec() }) }).await?;
+        requests
+            .send(WatchRequest {
+                create: Some(WatchCreate {
+                    key: WATCHED.to_vec(),
+                }),
+            })
+            .await?;
         let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
         let codec = ProstCodec::<WatchRequest, WatchResponse>::default();
         let request = Request::new(ReceiverStream::new(receiver));
         let mut responses = grpc.streaming(request, path, codec).await?.into_inner();
         let first: Option<WatchResponse> = responses.message().await?;
-        ensure!(first.is_some_and(|first| first.created), "etcd did not create the watch");
-        Ok(Self { responses, _requests: requests })
+        ensure!(
+            first.is_some_and(|first| first.created),
+            "etcd did not create the watch"
+        );
+        Ok(Self {
+            responses,
+            _requests: requests,
+        })
     }
 }
 
 impl Watch for Watcher {
     async fn next(&mut self) -> anyhow::Result<()> {
-        while self.responses.message().await?.context("the watch ended")?.events.is_empty() {}
+        while self
+            .responses
+            .message()
+            .await?
+            .context("the watch ended")?
+            .events
+            .is_empty()
+        {}
         Ok(())
     }
 }

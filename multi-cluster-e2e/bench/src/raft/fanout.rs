@@ -70,5 +70,8 @@ pub(super) async fn measure<S: Watch>(
         }
         last.push(latest);
     }
-    Ok(FanOut { each: each.into_iter().collect(), last: last.into_iter().collect() })
+    Ok(FanOut {
+        each: each.into_iter().collect(),
+        last: last.into_iter().collect(),
+    })
 }

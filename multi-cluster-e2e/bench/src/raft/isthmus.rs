@@ -42,7 +42,9 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Measured> {
     let mut writers = Vec::new();
     for number in 0..max_writers {
         let cluster = Cluster::join(lab, format!("w{number}"), number).await?;
-        let scope = Scope::Clusters(wire::ClusterList { clusters: vec!["other".to_owned()] });
+        let scope = Scope::Clusters(wire::ClusterList {
+            clusters: vec!["other".to_owned()],
+        });
         writers.push(Writer::open(cluster, "own", scope, options.bytes).await?);
     }
     let mut loads = Vec::new();
@@ -57,7 +59,11 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Measured> {
         Some(_) => Some(kill_follower(lab, &mut writers, options.time).await?),
         None => None,
     };
-    Ok(Measured { loads, fan_out, follower_killed })
+    Ok(Measured {
+        loads,
+        fan_out,
+        follower_killed,
+    })
 }
 
 /// Kills a follower during writes to the other servers.
@@ -68,16 +74,25 @@ async fn kill_follower(
 ) -> anyhow::Result<FollowerKilled> {
     let leader = lab.operator()?.status().await?.leader_id;
     let servers = &lab.topology().servers;
-    let index =
-        servers.iter().position(|server| Some(server.id) != leader).context("there is no follower")?;
+    let index = servers
+        .iter()
+        .position(|server| Some(server.id) != leader)
+        .context("there is no follower")?;
     let follower = servers.get(index).context("there is no follower")?.name();
     writers.retain(|writer| writer.number % servers.len() != index);
     writers.truncate(FOLLOWER_KILLED_WRITERS);
-    eprintln!("measuring {} writers while {follower} is killed", writers.len());
+    eprintln!(
+        "measuring {} writers while {follower} is killed",
+        writers.len()
+    );
     let before = load::measure(writers, time).await?.samples;
     lab.stop(&follower, true).await?;
     let after = load::run(writers, time).await?.samples;
-    Ok(FollowerKilled { writers: writers.len(), before, after })
+    Ok(FollowerKilled {
+        writers: writers.len(),
+        before,
+        after,
+    })
 }
 
 async fn fan_out(lab: &Lab, options: &Options) -> anyhow::Result<Option<FanOut>> {
@@ -85,13 +100,22 @@ async fn fan_out(lab: &Lab, options: &Options) -> anyhow::Result<Option<FanOut>>
         return Ok(None);
     }
     let cluster = Cluster::join(lab, "watched".to_owned(), 0).await?;
-    let mut writer = Writer::open(cluster, WATCHED, Scope::All(wire::AllClusters {}), options.bytes).await?;
+    let mut writer = Writer::open(
+        cluster,
+        WATCHED,
+        Scope::All(wire::AllClusters {}),
+        options.bytes,
+    )
+    .await?;
     let mut watchers = Vec::new();
     for number in 0..options.watchers {
-        watchers.push(Watcher::open(&Cluster::join(lab, format!("v{number}"), number).await?).await?);
+        watchers
+            .push(Watcher::open(&Cluster::join(lab, format!("v{number}"), number).await?).await?);
     }
     eprintln!("measuring {} watchers", options.watchers);
-    fanout::measure(&mut writer, watchers, options.time).await.map(Some)
+    fanout::measure(&mut writer, watchers, options.time)
+        .await
+        .map(Some)
 }
 
 /// A cluster that publishes.
@@ -103,8 +127,18 @@ struct Writer {
 }
 
 impl Writer {
-    async fn open(cluster: Cluster, service: &str, scope: Scope, bytes: usize) -> anyhow::Result<Self> {
-        let Cluster { name, number, clusterset, channel } = cluster;
+    async fn open(
+        cluster: Cluster,
+        service: &str,
+        scope: Scope,
+        bytes: usize,
+    ) -> anyhow::Result<Self> {
+        let Cluster {
+            name,
+            number,
+            clusterset,
+            channel,
+        } = cluster;
         let (requests, receiver) = mpsc::channel(1);
         let registration = wire::Registration {
             instance: format!("{number:032x}"),
@@ -112,22 +146,38 @@ impl Writer {
             trust_domain: format!("{name}.{clusterset}"),
             ..wire::Registration::default()
         };
-        requests.send(wire::PublishRequest { message: Some(PublishMessage::Hello(registration)) }).await?;
-        let responses =
-            FederationClient::new(channel).publish(ReceiverStream::new(receiver)).await?.into_inner();
-        let mut writer =
-            Self { number, requests, responses, export: export(&format!("{service}-{name}"), scope, bytes) };
+        requests
+            .send(wire::PublishRequest {
+                message: Some(PublishMessage::Hello(registration)),
+            })
+            .await?;
+        let responses = FederationClient::new(channel)
+            .publish(ReceiverStream::new(receiver))
+            .await?
+            .into_inner();
+        let mut writer = Self {
+            number,
+            requests,
+            responses,
+            export: export(&format!("{service}-{name}"), scope, bytes),
+        };
         writer.committed().await?;
         Ok(writer)
     }
 
     /// Waits until the last message is committed.
     async fn committed(&mut self) -> anyhow::Result<()> {
-        let response = self.responses.message().await?.and_then(|response| response.message);
+        let response = self
+            .responses
+            .message()
+            .await?
+            .and_then(|response| response.message);
         match response.context("the stream ended")? {
             PublishResult::Committed(_) => Ok(()),
             PublishResult::Compared(_) => bail!("unexpected response: compared"),
-            PublishResult::Refused(refused) => bail!("refused ({}): {}", refused.reason, refused.message),
+            PublishResult::Refused(refused) => {
+                bail!("refused ({}): {}", refused.reason, refused.message)
+            }
         }
     }
 }
@@ -137,9 +187,15 @@ impl Write for Writer {
         self.export.generation += 1;
         // Watchers receive only exports that have changed.
         let ready = u32::try_from(self.export.generation % 1_000)?;
-        self.export.localities = vec![wire::Locality { zone: String::new(), ready, total: 1_000 }];
+        self.export.localities = vec![wire::Locality {
+            zone: String::new(),
+            ready,
+            total: 1_000,
+        }];
         self.requests
-            .send(wire::PublishRequest { message: Some(PublishMessage::Put(self.export.clone())) })
+            .send(wire::PublishRequest {
+                message: Some(PublishMessage::Put(self.export.clone())),
+            })
             .await?;
         self.committed().await
     }
@@ -154,7 +210,10 @@ impl Watcher {
     /// Opens a watch and skips the snapshot.
     async fn open(cluster: &Cluster) -> anyhow::Result<Self> {
         let mut client = FederationClient::new(cluster.channel.clone());
-        let responses = client.watch(wire::WatchRequest::default()).await?.into_inner();
+        let responses = client
+            .watch(wire::WatchRequest::default())
+            .await?
+            .into_inner();
         let mut watcher = Self { responses };
         while !matches!(watcher.message().await?, WatchMessage::SnapshotEnd(_)) {}
         Ok(watcher)
@@ -169,10 +228,15 @@ impl Watcher {
 impl Watch for Watcher {
     async fn next(&mut self) -> anyhow::Result<()> {
         loop {
-            let WatchMessage::Upsert(item) = self.message().await? else { continue };
+            let WatchMessage::Upsert(item) = self.message().await? else {
+                continue;
+            };
             let item = wire::Item::decode(item.as_ref())?.item;
             let of = |export: &wire::Export| {
-                export.service.as_ref().map(|service| service.name.starts_with(WATCHED))
+                export
+                    .service
+                    .as_ref()
+                    .map(|service| service.name.starts_with(WATCHED))
             };
             if matches!(&item, Some(wire::item::Item::Export(export)) if of(export) == Some(true)) {
                 return Ok(());
@@ -183,7 +247,10 @@ impl Watch for Watcher {
 
 /// An export with an encoded size of about `bytes`.
 fn export(name: &str, scope: Scope, bytes: usize) -> wire::Export {
-    let service = wire::ServiceId { namespace: "bench".to_owned(), name: name.to_owned() };
+    let service = wire::ServiceId {
+        namespace: "bench".to_owned(),
+        name: name.to_owned(),
+    };
     let port = wire::ServicePort {
         name: "http".to_owned(),
         protocol: wire::Protocol::Tcp.into(),
@@ -196,10 +263,16 @@ fn export(name: &str, scope: Scope, bytes: usize) -> wire::Export {
         ports: vec![port],
         scope: Some(scope),
         mtls: Some(Mtls::Gateway(wire::GatewayMtls {})),
-        localities: vec![wire::Locality { zone: String::new(), ready: 1, total: 1_000 }],
+        localities: vec![wire::Locality {
+            zone: String::new(),
+            ready: 1,
+            total: 1_000,
+        }],
         ..wire::Export::default()
     };
     let filler = bytes.saturating_sub(export.encoded_len());
-    export.annotations = HashMap::from([("filler".to_owned(), "x".repeat(filler))]).into_iter().collect();
+    export.annotations = HashMap::from([("filler".to_owned(), "x".repeat(filler))])
+        .into_iter()
+        .collect();
     export
 }

@@ -29,7 +29,10 @@ impl Load {
 }
 
 /// Runs all writers for `time`, after a warm-up of a tenth of it.
-pub(super) async fn measure<W: Write>(writers: &mut Vec<W>, time: Duration) -> anyhow::Result<Load> {
+pub(super) async fn measure<W: Write>(
+    writers: &mut Vec<W>,
+    time: Duration,
+) -> anyhow::Result<Load> {
     run(writers, time / 10).await?;
     run(writers, time).await
 }
@@ -57,5 +60,8 @@ pub(super) async fn run<W: Write>(writers: &mut Vec<W>, time: Duration) -> anyho
         writers.push(writer);
         samples.extend(durations);
     }
-    Ok(Load { samples: samples.into_iter().collect(), time: start.elapsed() })
+    Ok(Load {
+        samples: samples.into_iter().collect(),
+        time: start.elapsed(),
+    })
 }

@@ -39,26 +39,51 @@ impl Changes {
         let start = tokio::time::Instant::now();
         let count = u64::from(options.changes) * options.seconds;
         let interval = Duration::from_secs(1) / options.changes;
-        for (number, (exporter, service, round)) in
-            turns(options).take(usize::try_from(count).unwrap_or(0)).enumerate()
+        for (number, (exporter, service, round)) in turns(options)
+            .take(usize::try_from(count).unwrap_or(0))
+            .enumerate()
         {
             // Late changes follow without a pause, to keep the rate.
-            tokio::time::sleep_until(start + interval * u32::try_from(number).unwrap_or(u32::MAX)).await;
+            tokio::time::sleep_until(start + interval * u32::try_from(number).unwrap_or(u32::MAX))
+                .await;
             self.make_one(fleet, options, exporter, service, round);
         }
         (count, start.elapsed())
     }
 
-    fn make_one(&self, fleet: &Fleet, options: &Options, exporter: usize, service: usize, round: u32) {
-        let Some(member) = fleet.members.get(exporter) else { return };
-        let Some(service) = member.services.get(service) else { return };
+    fn make_one(
+        &self,
+        fleet: &Fleet,
+        options: &Options,
+        exporter: usize,
+        service: usize,
+        round: u32,
+    ) {
+        let Some(member) = fleet.members.get(exporter) else {
+            return;
+        };
+        let Some(service) = member.services.get(service) else {
+            return;
+        };
         let ready = ready(options.endpoints, round);
-        let Ok(localities) = localities(&member.id, options.endpoints, ready) else { return };
+        let Ok(localities) = localities(&member.id, options.endpoints, ready) else {
+            return;
+        };
         let list = endpoint_list(&member.id, service, options.endpoints, ready).ok();
-        let change = Change { exporter, service: service.clone(), ready, made_at: Instant::now() };
+        let change = Change {
+            exporter,
+            service: service.clone(),
+            ready,
+            made_at: Instant::now(),
+        };
         // Recorded first, because an observer may receive it at once.
-        self.made.lock().unwrap_or_else(PoisonError::into_inner).push(change);
-        member.change(service, |export| (export.localities, export.endpoint_list) = (localities, list));
+        self.made
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(change);
+        member.change(service, |export| {
+            (export.localities, export.endpoint_list) = (localities, list)
+        });
     }
 }
 
@@ -66,7 +91,8 @@ impl Changes {
 fn turns(options: &Options) -> impl Iterator<Item = (usize, usize, u32)> {
     let (clusters, services) = (options.clusters, options.services);
     (0u32..).flat_map(move |round| {
-        (0..services).flat_map(move |service| (0..clusters).map(move |cluster| (cluster, service, round)))
+        (0..services)
+            .flat_map(move |service| (0..clusters).map(move |cluster| (cluster, service, round)))
     })
 }
 
@@ -84,18 +110,39 @@ mod tests {
     #[test]
     fn each_change_differs_from_the_last() {
         for endpoints in 1..12 {
-            let values: Vec<u32> =
-                std::iter::once(endpoints).chain((0..40).map(|round| ready(endpoints, round))).collect();
-            assert!(values.windows(2).all(|pair| pair[0] != pair[1]), "{values:?}");
+            let values: Vec<u32> = std::iter::once(endpoints)
+                .chain((0..40).map(|round| ready(endpoints, round)))
+                .collect();
+            assert!(
+                values.windows(2).all(|pair| pair[0] != pair[1]),
+                "{values:?}"
+            );
             assert!(values.iter().all(|ready| *ready <= endpoints));
         }
     }
 
     #[test]
     fn clusters_take_turns() {
-        let options =
-            Options { clusters: 2, services: 2, endpoints: 1, changes: 1, seconds: 1, scope: None, calls: 0 };
+        let options = Options {
+            clusters: 2,
+            services: 2,
+            endpoints: 1,
+            changes: 1,
+            seconds: 1,
+            scope: None,
+            calls: 0,
+        };
         let first: Vec<_> = turns(&options).take(6).collect();
-        assert_eq!(first, [(0, 0, 0), (1, 0, 0), (0, 1, 0), (1, 1, 0), (0, 0, 1), (1, 0, 1)]);
+        assert_eq!(
+            first,
+            [
+                (0, 0, 0),
+                (1, 0, 0),
+                (0, 1, 0),
+                (1, 1, 0),
+                (0, 0, 1),
+                (1, 0, 1)
+            ]
+        );
     }
 }

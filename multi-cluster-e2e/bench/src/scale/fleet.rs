@@ -31,8 +31,9 @@ impl Fleet {
     /// Joins all clusters one by one.
     pub(super) async fn join(lab: &Lab, options: &Options) -> anyhow::Result<Self> {
         eprintln!("joining {} clusters", options.clusters);
-        let ids: Vec<ClusterId> =
-            (0..options.clusters).map(|number| format!("c{number:04}").parse()).collect::<Result<_, _>>()?;
+        let ids: Vec<ClusterId> = (0..options.clusters)
+            .map(|number| format!("c{number:04}").parse())
+            .collect::<Result<_, _>>()?;
         let mut members = Vec::new();
         for number in 0..ids.len() {
             members.push(Member::join(lab, &ids, number, options).await?);
@@ -41,7 +42,11 @@ impl Fleet {
             }
         }
         let services = options.services * (options.importers() + 1);
-        Ok(Self { members, services, running: None })
+        Ok(Self {
+            members,
+            services,
+            running: None,
+        })
     }
 
     /// Starts an agent for each cluster, without data.
@@ -72,14 +77,22 @@ impl Fleet {
     pub(super) async fn wait_synced(&self) -> anyhow::Result<()> {
         let synced = async {
             for member in &self.members {
-                member.handle()?.view.clone().wait_for(|view| self.is_synced(view)).await?;
+                member
+                    .handle()?
+                    .view
+                    .clone()
+                    .wait_for(|view| self.is_synced(view))
+                    .await?;
             }
             Ok(())
         };
         let count = |view: &FederationView| view.exports.len() + view.vips.len();
         let total = self.members.len() * self.services * 2;
         wait_with_progress("exports and VIPs received", total, synced, || {
-            self.progress(|member| count(&member.view()), |member| !self.is_synced(&member.view()))
+            self.progress(
+                |member| count(&member.view()),
+                |member| !self.is_synced(&member.view()),
+            )
         })
         .await
     }
@@ -95,17 +108,27 @@ impl Fleet {
 
     /// Waits until all exports of all clusters are committed.
     pub(super) async fn wait_published(&self) -> anyhow::Result<()> {
-        let is_done =
-            |status: &PublishStatus| status.synced.is_some() && status.exports.values().all(is_committed);
+        let is_done = |status: &PublishStatus| {
+            status.synced.is_some() && status.exports.values().all(is_committed)
+        };
         let done = async {
             for member in &self.members {
                 member.handle()?.publish.clone().wait_for(is_done).await?;
             }
             Ok(())
         };
-        let committed =
-            |status: &PublishStatus| status.exports.values().filter(|state| is_committed(state)).count();
-        let total = self.members.iter().map(|member| member.services.len()).sum();
+        let committed = |status: &PublishStatus| {
+            status
+                .exports
+                .values()
+                .filter(|state| is_committed(state))
+                .count()
+        };
+        let total = self
+            .members
+            .iter()
+            .map(|member| member.services.len())
+            .sum();
         wait_with_progress("services committed", total, done, || {
             self.progress(
                 |member| committed(&member.publish_status()),
@@ -122,22 +145,38 @@ impl Fleet {
         is_incomplete: impl Fn(&Member) -> bool,
     ) -> Progress {
         let count = self.members.iter().map(count).sum();
-        let slowest = self.members.iter().find(|member| is_incomplete(member)).map(Member::describe);
-        Progress { count, slowest: slowest.unwrap_or_default() }
+        let slowest = self
+            .members
+            .iter()
+            .find(|member| is_incomplete(member))
+            .map(Member::describe);
+        Progress {
+            count,
+            slowest: slowest.unwrap_or_default(),
+        }
     }
 
     /// Kills the leader and changes a service of each cluster. Returns the times until the first and the last of these
     /// changes are committed.
     pub(super) async fn kill_leader(&self, lab: &Lab) -> anyhow::Result<(Duration, Duration)> {
-        let leader = lab.operator()?.status().await?.leader_id.context("there is no leader")?;
+        let leader = lab
+            .operator()?
+            .status()
+            .await?
+            .leader_id
+            .context("there is no leader")?;
         let servers = &lab.topology().servers;
-        let leader =
-            servers.iter().find(|server| server.id == leader).context("the leader is not in the lab")?;
+        let leader = servers
+            .iter()
+            .find(|server| server.id == leader)
+            .context("the leader is not in the lab")?;
         let killed = Instant::now();
         lab.stop(&leader.name(), true).await?;
         let mut waits = JoinSet::new();
         for member in &self.members {
-            let Some(service) = member.services.first() else { continue };
+            let Some(service) = member.services.first() else {
+                continue;
+            };
             let mut publish = member.handle()?.publish.clone();
             let before = publish.borrow().exports.get(service).cloned();
             member.change(service, |export| {
@@ -155,7 +194,11 @@ impl Fleet {
         }
         let total = waits.len();
         let times = std::sync::Mutex::new(Vec::new());
-        let lock = || times.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let lock = || {
+            times
+                .lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner)
+        };
         let done = async {
             while let Some(time) = waits.join_next().await {
                 let time = time.context("a task panicked")??;
@@ -163,13 +206,18 @@ impl Fleet {
             }
             Ok(())
         };
-        let is_incomplete = |member: &Member| !member.publish_status().exports.values().all(is_committed);
+        let is_incomplete =
+            |member: &Member| !member.publish_status().exports.values().all(is_committed);
         wait_with_progress("changes committed", total, done, || Progress {
             count: lock().len(),
             ..self.progress(|_| 0, is_incomplete)
         })
         .await?;
-        let first = lock().iter().min().copied().context("no cluster has a service")?;
+        let first = lock()
+            .iter()
+            .min()
+            .copied()
+            .context("no cluster has a service")?;
         let last = lock().iter().max().copied();
         Ok((first, last.unwrap_or(first)))
     }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use federation_client::{
-    AgentClient, AgentConfig, AgentHandle, AppliedRevisions, ItemState, Publication, PublishStatus, Servers,
-    Timing, join,
+    AgentClient, AgentConfig, AgentHandle, AppliedRevisions, ItemState, Publication, PublishStatus,
+    Servers, Timing, join,
 };
 use federation_model::command::Registration;
 use federation_model::endpoint_list::{
@@ -57,10 +57,26 @@ impl Member {
         options: &Options,
     ) -> anyhow::Result<Self> {
         let id = ids.get(number).cloned().context("no such cluster")?;
-        let token = lab.operator()?.create_token(&id, TOKEN_SECONDS).await?.token.parse()?;
-        let addresses = lab.topology().api_addresses().iter().map(ToString::to_string).collect();
+        let token = lab
+            .operator()?
+            .create_token(&id, TOKEN_SECONDS)
+            .await?
+            .token
+            .parse()?;
+        let addresses = lab
+            .topology()
+            .api_addresses()
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         let servers = Servers::new(addresses)?;
-        let joined = join(&servers, &token, &PrivateKey::generate()?, &Timing::default()).await?;
+        let joined = join(
+            &servers,
+            &token,
+            &PrivateKey::generate()?,
+            &Timing::default(),
+        )
+        .await?;
         let (bundles, _) = BundleSet::from_bundles([&joined.bundle]);
         let scope = scope(ids, number, options);
         let services: Vec<ServiceId> = (0..options.services)
@@ -92,14 +108,29 @@ impl Member {
             bundles: SharedBundles::new(bundles),
             clusterset: joined.clusterset,
         };
-        let (publication, applied) =
-            (watch::Sender::new(Arc::new(publication)), watch::Sender::new(Revision(0)));
+        let (publication, applied) = (
+            watch::Sender::new(Arc::new(publication)),
+            watch::Sender::new(Revision(0)),
+        );
         let called = called(ids, number, options)?;
-        Ok(Self { id, services, publication, applied, membership, called, handle: None })
+        Ok(Self {
+            id,
+            services,
+            publication,
+            applied,
+            membership,
+            called,
+            handle: None,
+        })
     }
 
     pub(super) fn start(&mut self) -> anyhow::Result<AgentClient> {
-        let Membership { servers, identity, bundles, clusterset } = &self.membership;
+        let Membership {
+            servers,
+            identity,
+            bundles,
+            clusterset,
+        } = &self.membership;
         let config = AgentConfig {
             servers: servers.clone(),
             identity: identity.clone(),
@@ -131,17 +162,25 @@ impl Member {
 
     /// Current view of the running agent.
     pub(super) fn view(&self) -> Arc<FederationView> {
-        self.handle.as_ref().map(|handle| Arc::clone(&handle.view.borrow())).unwrap_or_default()
+        self.handle
+            .as_ref()
+            .map(|handle| Arc::clone(&handle.view.borrow()))
+            .unwrap_or_default()
     }
 
     /// Current publish status of the running agent.
     pub(super) fn publish_status(&self) -> PublishStatus {
-        self.handle.as_ref().map(|handle| handle.publish.borrow().clone()).unwrap_or_default()
+        self.handle
+            .as_ref()
+            .map(|handle| handle.publish.borrow().clone())
+            .unwrap_or_default()
     }
 
     /// Describes the state of the agent, with its problems.
     pub(super) fn describe(&self) -> String {
-        let Some(handle) = &self.handle else { return format!("{} is not running", self.id) };
+        let Some(handle) = &self.handle else {
+            return format!("{} is not running", self.id);
+        };
         let (view, publish) = (self.view(), self.publish_status());
         let mut text = format!("{} has {} services", self.id, view.exports.len());
         let committed = |state: &&ItemState| matches!(state, ItemState::Committed { .. });
@@ -163,7 +202,9 @@ impl Member {
             ("report", handle.lease.borrow().problem.clone()),
         ];
         for (what, problem) in problems {
-            text += &problem.map(|problem| format!("; {what}: {problem}")).unwrap_or_default();
+            text += &problem
+                .map(|problem| format!("; {what}: {problem}"))
+                .unwrap_or_default();
         }
         text
     }
@@ -180,17 +221,28 @@ impl Member {
 
 fn service_id(cluster: usize, service: usize) -> anyhow::Result<ServiceId> {
     let name = format!("s{cluster:04}-{service:04}").parse()?;
-    Ok(ServiceId { namespace: NAMESPACE.parse()?, name })
+    Ok(ServiceId {
+        namespace: NAMESPACE.parse()?,
+        name,
+    })
 }
 
 /// The services of the next clusters in a ring.
 fn called(ids: &[ClusterId], number: usize, options: &Options) -> anyhow::Result<CalledServices> {
-    let called =
-        ids.iter().enumerate().cycle().skip(number + 1).take(ids.len() - 1).flat_map(|(other, id)| {
+    let called = ids
+        .iter()
+        .enumerate()
+        .cycle()
+        .skip(number + 1)
+        .take(ids.len() - 1)
+        .flat_map(|(other, id)| {
             (0..options.services).map(move |service| Ok((service_id(other, service)?, id.clone())))
         });
     let services = called.take(options.calls).collect::<anyhow::Result<_>>()?;
-    Ok(CalledServices { services, position: number as f64 / ids.len() as f64 })
+    Ok(CalledServices {
+        services,
+        position: number as f64 / ids.len() as f64,
+    })
 }
 
 /// The next clusters in a ring, so that all clusters import the same number of services.
@@ -198,7 +250,11 @@ fn scope(ids: &[ClusterId], number: usize, options: &Options) -> ExportScope {
     match options.scope {
         None => ExportScope::All,
         Some(_) => {
-            let next = ids.iter().cycle().skip(number + 1).take(options.importers());
+            let next = ids
+                .iter()
+                .cycle()
+                .skip(number + 1)
+                .take(options.importers());
             ExportScope::Clusters(next.cloned().collect())
         }
     }
@@ -236,29 +292,50 @@ pub(super) fn endpoint_list(
         ("isthmus.dev/sidecar", "true"),
     ];
     let class = Arc::new(EndpointClass {
-        identity: Some(format!("spiffe://{cluster}.lab/ns/{NAMESPACE}/sa/{}", service.name).parse()?),
-        labels: labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        identity: Some(
+            format!("spiffe://{cluster}.lab/ns/{NAMESPACE}/sa/{}", service.name).parse()?,
+        ),
+        labels: labels
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into(),
         ports: [testing::port(80).port].into(),
     });
     let endpoint = |number: u32| {
-        let state = if number < ready { EndpointState::Ready } else { EndpointState::NotReady };
+        let state = if number < ready {
+            EndpointState::Ready
+        } else {
+            EndpointState::NotReady
+        };
         let zone = Some(format!("{cluster}-{}", number % ZONES).parse()?);
         Ok((
             EndpointId(!u64::from(number)),
-            ListedEndpoint { state, zone, hostname: None, class: Arc::clone(&class) },
+            ListedEndpoint {
+                state,
+                zone,
+                hostname: None,
+                class: Arc::clone(&class),
+            },
         ))
     };
     (0..endpoints).map(endpoint).collect()
 }
 
 /// Spreads endpoints, of which `ready` are ready, over the zones.
-pub(super) fn localities(cluster: &ClusterId, endpoints: u32, ready: u32) -> anyhow::Result<Vec<Locality>> {
+pub(super) fn localities(
+    cluster: &ClusterId,
+    endpoints: u32,
+    ready: u32,
+) -> anyhow::Result<Vec<Locality>> {
     ensure!(ready <= endpoints, "more ready endpoints than endpoints");
     let share = |number: u32, zone: u32| number / ZONES + u32::from(zone < number % ZONES);
     (0..ZONES.min(endpoints))
         .map(|zone| {
             let name = format!("{cluster}-{zone}").parse()?;
-            Ok(Locality { zone: Some(name), ready: share(ready, zone), total: share(endpoints, zone) })
+            Ok(Locality {
+                zone: Some(name),
+                ready: share(ready, zone),
+                total: share(endpoints, zone),
+            })
         })
         .collect()
 }
@@ -293,8 +370,9 @@ mod tests {
             calls: 0,
         };
         assert_eq!(scope(&ids, 2, &options(None)), ExportScope::All);
-        let clusters =
-            |names: [&str; 2]| ExportScope::Clusters(names.iter().map(|id| id.parse().unwrap()).collect());
+        let clusters = |names: [&str; 2]| {
+            ExportScope::Clusters(names.iter().map(|id| id.parse().unwrap()).collect())
+        };
         assert_eq!(scope(&ids, 2, &options(Some(2))), clusters(["a", "b"]));
         assert_eq!(scope(&ids, 2, &options(Some(9))), clusters(["a", "b"]));
     }

@@ -52,7 +52,11 @@ struct Observer {
 impl Observers {
     /// Starts at most [`OBSERVERS`] observers, evenly spread over the clusters.
     pub(super) fn start(fleet: &Fleet, changes: &Arc<Changes>, options: &Options) -> Self {
-        let ids: Arc<[ClusterId]> = fleet.members.iter().map(|member| member.id.clone()).collect();
+        let ids: Arc<[ClusterId]> = fleet
+            .members
+            .iter()
+            .map(|member| member.id.clone())
+            .collect();
         let count = OBSERVERS.min(fleet.members.len());
         let finished = watch::Sender::new(false);
         let mut tasks = JoinSet::new();
@@ -84,7 +88,10 @@ impl Observers {
             missing += observer.missing;
             times.extend(observer.times);
         }
-        Ok(Observed { samples: times.into_iter().collect(), missing })
+        Ok(Observed {
+            samples: times.into_iter().collect(),
+            missing,
+        })
     }
 }
 
@@ -143,8 +150,9 @@ impl Observer {
         let times = &mut self.times;
         let mut index = 0;
         self.waiting.retain(|change| {
-            let has_arrived =
-                arrived.iter().any(|(last, service)| index <= *last && *service == change.service);
+            let has_arrived = arrived
+                .iter()
+                .any(|(last, service)| index <= *last && *service == change.service);
             index += 1;
             if has_arrived {
                 times.push(now.saturating_duration_since(change.made_at));
@@ -156,7 +164,9 @@ impl Observer {
     fn contains(&self, view: &FederationView, change: &Change) -> bool {
         let exporters = view.exports.get(&change.service);
         let exporter = self.ids.get(change.exporter);
-        let export = exporters.zip(exporter).and_then(|(exporters, exporter)| exporters.get(exporter));
+        let export = exporters
+            .zip(exporter)
+            .and_then(|(exporters, exporter)| exporters.get(exporter));
         export.is_some_and(|export| export.ready() == change.ready)
     }
 
@@ -169,7 +179,8 @@ impl Observer {
         let now = Instant::now();
         for change in std::mem::take(&mut self.waiting) {
             self.missing += 1;
-            self.times.push(now.saturating_duration_since(change.made_at));
+            self.times
+                .push(now.saturating_duration_since(change.made_at));
         }
         self
     }

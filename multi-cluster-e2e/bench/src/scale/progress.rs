@@ -38,7 +38,10 @@ pub(super) async fn wait_with_progress(
         loop {
             sleep(INTERVAL).await;
             let Progress { count, slowest } = progress();
-            eprintln!("  {count} of {total} {what} after {} s", start.elapsed().as_secs());
+            eprintln!(
+                "  {count} of {total} {what} after {} s",
+                start.elapsed().as_secs()
+            );
             if before != Some(count) {
                 (last_change, before) = (Instant::now(), Some(count));
             }
@@ -63,10 +66,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_wait_fails_with_the_last_progress() {
-        let progress = || Progress { count: 3, slowest: "c0001 has nothing".to_owned() };
-        let error =
-            wait_with_progress("items", 5, std::future::pending(), progress).await.unwrap_err().to_string();
-        assert!(error.starts_with("3 of 5 items") && error.ends_with("c0001 has nothing"), "{error}");
+        let progress = || Progress {
+            count: 3,
+            slowest: "c0001 has nothing".to_owned(),
+        };
+        let error = wait_with_progress("items", 5, std::future::pending(), progress)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.starts_with("3 of 5 items") && error.ends_with("c0001 has nothing"),
+            "{error}"
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -80,6 +91,8 @@ mod tests {
             count: usize::try_from(start.elapsed().as_secs()).unwrap(),
             slowest: String::new(),
         };
-        wait_with_progress("items", 5, done, progress).await.unwrap();
+        wait_with_progress("items", 5, done, progress)
+            .await
+            .unwrap();
     }
 }

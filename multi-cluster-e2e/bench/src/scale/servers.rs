@@ -33,7 +33,10 @@ impl ServerUsage {
         let mut pids = BTreeMap::new();
         for server in &lab.topology().servers {
             let pid = lab.process(&server.name())?.pid();
-            pids.insert(server.name(), pid.with_context(|| format!("{} is not running", server.name()))?);
+            pids.insert(
+                server.name(),
+                pid.with_context(|| format!("{} is not running", server.name()))?,
+            );
         }
         let used: Arc<Mutex<BTreeMap<String, Usage>>> = Arc::default();
         let task = tokio::spawn(record(Arc::clone(lab), pids.clone(), Arc::clone(&used)));
@@ -44,7 +47,11 @@ impl ServerUsage {
     pub(super) fn cpu(&self) -> anyhow::Result<Duration> {
         self.pids
             .iter()
-            .map(|(name, pid)| Ok(ProcStat::read(*pid).with_context(|| format!("{name} has exited"))?.cpu))
+            .map(|(name, pid)| {
+                Ok(ProcStat::read(*pid)
+                    .with_context(|| format!("{name} has exited"))?
+                    .cpu)
+            })
             .sum()
     }
 
@@ -64,14 +71,24 @@ impl ServerUsage {
     }
 }
 
-async fn record(lab: Arc<Lab>, pids: BTreeMap<String, u32>, used: Arc<Mutex<BTreeMap<String, Usage>>>) {
+async fn record(
+    lab: Arc<Lab>,
+    pids: BTreeMap<String, u32>,
+    used: Arc<Mutex<BTreeMap<String, Usage>>>,
+) {
     let mut ticks = tokio::time::interval(INTERVAL);
     for tick in (0..DISK_INTERVAL).cycle() {
         ticks.tick().await;
         for server in &lab.topology().servers {
             let (name, read_disk) = (server.name(), tick == 0);
-            let Some(kib) = pids.get(&name).and_then(|pid| resident_kib(*pid)) else { continue };
-            let disk = if read_disk { lab.observer().metric(server.http, DISK, "").await.ok() } else { None };
+            let Some(kib) = pids.get(&name).and_then(|pid| resident_kib(*pid)) else {
+                continue;
+            };
+            let disk = if read_disk {
+                lab.observer().metric(server.http, DISK, "").await.ok()
+            } else {
+                None
+            };
             let mut used = used.lock().unwrap_or_else(PoisonError::into_inner);
             used.entry(name).or_default().add(kib, disk);
         }

@@ -35,13 +35,21 @@ impl CalledServices {
     }
 
     fn measurements(&self, seed: u32) -> Measurements {
-        let calls = (seed..).zip(&self.services).map(|(seed, (service, cluster))| {
-            let mut latencies = Latencies::default();
-            (0..CALLS).for_each(|call| latencies.record(300 + (seed * 31 + call * call * 7) % 20_000, 1));
-            let calls =
-                TrafficStats { connections: 1, requests: CALLS, latencies, ..TrafficStats::default() };
-            ((service.clone(), Some(cluster.clone())), calls)
-        });
+        let calls = (seed..)
+            .zip(&self.services)
+            .map(|(seed, (service, cluster))| {
+                let mut latencies = Latencies::default();
+                (0..CALLS).for_each(|call| {
+                    latencies.record(300 + (seed * 31 + call * call * 7) % 20_000, 1)
+                });
+                let calls = TrafficStats {
+                    connections: 1,
+                    requests: CALLS,
+                    latencies,
+                    ..TrafficStats::default()
+                };
+                ((service.clone(), Some(cluster.clone())), calls)
+            });
         let sample = LinkSample {
             reachable: true,
             round_trip_micros: Some([1_000 + seed, 1_200, 1_500]),
@@ -49,7 +57,11 @@ impl CalledServices {
             ..LinkSample::default()
         };
         Measurements {
-            links: self.services.iter().map(|(_, cluster)| (cluster.clone(), sample.clone())).collect(),
+            links: self
+                .services
+                .iter()
+                .map(|(_, cluster)| (cluster.clone(), sample.clone()))
+                .collect(),
             ..testing::measured_imports(calls)
         }
     }

@@ -45,8 +45,11 @@ impl MeshCluster {
         api.install_crds(&crds::ours()?).await?;
         let objects = api.objects().await?;
         objects.create_namespace(NAMESPACE).await?;
-        let spec =
-            LabSpec { clusters: vec!["south".parse()?], ports: PortChoice::Random, ..LabSpec::default() };
+        let spec = LabSpec {
+            clusters: vec!["south".parse()?],
+            ports: PortChoice::Random,
+            ..LabSpec::default()
+        };
         let lab = Lab::temporary(spec).await?;
         let mut ports = Ports::new(PortChoice::Random);
         let ip = lab.cluster("south")?.agent_http.ip();
@@ -56,8 +59,15 @@ impl MeshCluster {
              [sidecars]\nproxy_image = 'envoy'\ncapture_image = 'isthmus'\nwebhook = '{webhook}'\n{more}"
         );
         let agent = agent::launch(&lab, &mut ports, "east", &api, &options).await?;
-        lab.wait_ready(&agent.agent_name(), agent.agent_http).await?;
-        Ok(Self { lab, api, objects, agent, control })
+        lab.wait_ready(&agent.agent_name(), agent.agent_http)
+            .await?;
+        Ok(Self {
+            lab,
+            api,
+            objects,
+            agent,
+            control,
+        })
     }
 
     pub(super) async fn stop(self) -> anyhow::Result<()> {
@@ -81,7 +91,15 @@ impl MeshCluster {
 
     pub(super) async fn update_endpoints(&self, service: &Service) -> anyhow::Result<()> {
         let patch = json!({"endpoints": service.endpoints()});
-        self.objects.merge(Kind::ENDPOINT_SLICE, NAMESPACE, &service.slice_name(), patch).await.map(drop)
+        self.objects
+            .merge(
+                Kind::ENDPOINT_SLICE,
+                NAMESPACE,
+                &service.slice_name(),
+                patch,
+            )
+            .await
+            .map(drop)
     }
 
     /// Creates a VirtualService for each service.
@@ -94,14 +112,20 @@ impl MeshCluster {
             });
             async move { self.objects.apply(rule).await.map(drop) }
         };
-        stream::iter(services.iter().map(create)).buffer_unordered(CONCURRENCY).try_collect().await
+        stream::iter(services.iter().map(create))
+            .buffer_unordered(CONCURRENCY)
+            .try_collect()
+            .await
     }
 
     /// Changes how many requests a service gets itself, in percent.
     pub(super) async fn set_weight(&self, service: &Service, weight: usize) -> anyhow::Result<()> {
         let kind = Kind::new("networking.istio.io", "v1", "VirtualService");
         let patch = json!({"spec": rule(service, weight)});
-        self.objects.merge(kind, NAMESPACE, &service.name, patch).await.map(drop)
+        self.objects
+            .merge(kind, NAMESPACE, &service.name, patch)
+            .await
+            .map(drop)
     }
 
     /// Creates an AuthorizationPolicy for the pods of each service. The measured pods have other labels.
@@ -111,17 +135,27 @@ impl MeshCluster {
             let policy = policy(&service.name, &spec);
             async move { self.objects.apply(policy).await.map(drop) }
         };
-        stream::iter(services.iter().map(create)).buffer_unordered(CONCURRENCY).try_collect().await
+        stream::iter(services.iter().map(create))
+            .buffer_unordered(CONCURRENCY)
+            .try_collect()
+            .await
     }
 
     /// Changes a policy that applies to all pods.
     pub(super) async fn set_policy(&self, version: usize) -> anyhow::Result<()> {
         let to = json!([{"operation": {"paths": [format!("/{version}")]}}]);
-        self.objects.apply(policy("all", &json!({"rules": [{"to": to}]}))).await.map(drop)
+        self.objects
+            .apply(policy("all", &json!({"rules": [{"to": to}]})))
+            .await
+            .map(drop)
     }
 
     /// Creates running pods with a sidecar, each with the address of a service's first endpoint as long as there are services.
-    pub(super) async fn create_pods(&self, services: &[Service], count: usize) -> anyhow::Result<Vec<Pod>> {
+    pub(super) async fn create_pods(
+        &self,
+        services: &[Service],
+        count: usize,
+    ) -> anyhow::Result<Vec<Pod>> {
         let account = json!({
             "apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": NAMESPACE},
         });
@@ -135,15 +169,27 @@ impl MeshCluster {
             });
             self.objects.apply(pod).await?;
             let endpoints = services.get(number).map(Service::endpoints);
-            let address = endpoints.as_ref().and_then(|all| all.pointer("/0/addresses/0")?.as_str());
-            let address =
-                address.map_or_else(|| format!("10.255.{}.{}", number / 256, number % 256), str::to_owned);
+            let address = endpoints
+                .as_ref()
+                .and_then(|all| all.pointer("/0/addresses/0")?.as_str());
+            let address = address.map_or_else(
+                || format!("10.255.{}.{}", number / 256, number % 256),
+                str::to_owned,
+            );
             let status = json!({"phase": "Running", "podIP": address, "podIPs": [{"ip": address}]});
-            self.objects.set_status(Kind::POD, NAMESPACE, &name, &status).await?;
-            let token = self.objects.create_pod_token(NAMESPACE, ACCOUNT, &name, "isthmus-agent").await?;
+            self.objects
+                .set_status(Kind::POD, NAMESPACE, &name, &status)
+                .await?;
+            let token = self
+                .objects
+                .create_pod_token(NAMESPACE, ACCOUNT, &name, "isthmus-agent")
+                .await?;
             anyhow::Ok(Pod { address, token })
         };
-        stream::iter((0..count).map(create)).buffered(CONCURRENCY).try_collect().await
+        stream::iter((0..count).map(create))
+            .buffered(CONCURRENCY)
+            .try_collect()
+            .await
     }
 
     /// The addresses of services, as sidecars request them.
@@ -153,27 +199,48 @@ impl MeshCluster {
     ) -> anyhow::Result<Arc<Vec<String>>> {
         let mut addresses = Vec::new();
         for service in services {
-            let found = self.objects.get(Kind::SERVICE, NAMESPACE, &service.name).await?;
+            let found = self
+                .objects
+                .get(Kind::SERVICE, NAMESPACE, &service.name)
+                .await?;
             let found = found.context("the Service does not exist")?;
             let address = found.pointer("/spec/clusterIP").and_then(Value::as_str);
-            addresses.push(format!("{}:{PORT}", address.context("the Service has no address")?));
+            addresses.push(format!(
+                "{}:{PORT}",
+                address.context("the Service has no address")?
+            ));
         }
         Ok(Arc::new(addresses))
     }
 
     /// Verifies the agent with the CA certificates that it publishes for sidecars.
     pub(super) async fn connector(&self, address: SocketAddr) -> anyhow::Result<Connect> {
-        let pem = |found: Option<&Value>| Some(found?.pointer("/data/ca.pem")?.as_str()?.to_owned());
+        let pem =
+            |found: Option<&Value>| Some(found?.pointer("/data/ca.pem")?.as_str()?.to_owned());
         let name = (NAMESPACE, "isthmus-ca");
-        let pem = self.objects.wait_until(Kind::CONFIG_MAP, name, SETUP_TIMEOUT, pem).await?;
+        let pem = self
+            .objects
+            .wait_until(Kind::CONFIG_MAP, name, SETUP_TIMEOUT, pem)
+            .await?;
         let domain = domain_in_pem(&pem)?.context("the CA certificate has no trust domain")?;
         let (bundles, _) = BundleSet::from_bundles([&bundle_from_pem(&domain, &pem)?]);
         let authorize = Arc::new(AllowOnly(infra::cluster_agent_id(&domain)));
-        let server = ServerAuth::Bundles { bundles: SharedBundles::new(bundles), authorize };
-        let tls = client_config(ClientTls { identity: None, server, alpn: vec![b"h2".to_vec()] })?;
+        let server = ServerAuth::Bundles {
+            bundles: SharedBundles::new(bundles),
+            authorize,
+        };
+        let tls = client_config(ClientTls {
+            identity: None,
+            server,
+            alpn: vec![b"h2".to_vec()],
+        })?;
         let (address, name) = (address.to_string(), "isthmus-agent".try_into()?);
         Ok(Arc::new(move || {
-            connect_tls(address.clone(), Arc::clone(&tls), rustls_pki_types::ServerName::clone(&name))
+            connect_tls(
+                address.clone(),
+                Arc::clone(&tls),
+                rustls_pki_types::ServerName::clone(&name),
+            )
         }))
     }
 
@@ -186,7 +253,9 @@ impl MeshCluster {
 
     /// CPU time that a process has used.
     pub(super) fn cpu(&self, name: &str) -> anyhow::Result<Duration> {
-        Ok(ProcStat::read(self.pid(name)?).context("the agent has exited")?.cpu)
+        Ok(ProcStat::read(self.pid(name)?)
+            .context("the agent has exited")?
+            .cpu)
     }
 
     pub(super) fn megabytes(&self, name: &str) -> anyhow::Result<f64> {
@@ -195,7 +264,10 @@ impl MeshCluster {
     }
 
     fn pid(&self, name: &str) -> anyhow::Result<u32> {
-        self.lab.process(name)?.pid().context("the agent does not run")
+        self.lab
+            .process(name)?
+            .pid()
+            .context("the agent does not run")
     }
 }
 

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use agent_envoy_api::envoy::config::core::v3::Node;
 use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
-use agent_envoy_api::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
+use agent_envoy_api::envoy::service::discovery::v3::{
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse,
+};
 use agent_xds::ResourceType;
 use anyhow::Context;
 use prost_types::{Struct, Value, value::Kind};
@@ -76,7 +78,13 @@ impl Proxy {
         called: Arc<Vec<String>>,
         applied: mpsc::UnboundedSender<Applied>,
     ) -> Self {
-        Self { number, pod, called, applied, versions: BTreeMap::new() }
+        Self {
+            number,
+            pod,
+            called,
+            applied,
+            versions: BTreeMap::new(),
+        }
     }
 
     pub(super) fn start(mut self, connect: Connect) -> ProxyTask {
@@ -98,22 +106,39 @@ impl Proxy {
             ..DeltaDiscoveryRequest::default()
         };
         let listeners = subscribe(ResourceType::Listener, &[]);
-        requests.send(DeltaDiscoveryRequest { node: Some(self.node()), ..listeners })?;
+        requests.send(DeltaDiscoveryRequest {
+            node: Some(self.node()),
+            ..listeners
+        })?;
         requests.send(subscribe(ResourceType::Cluster, &self.called))?;
         requests.send(subscribe(ResourceType::Endpoint, &self.called))?;
         requests.send(subscribe(ResourceType::VirtualHost, &[]))?;
-        requests.send(subscribe(ResourceType::Extension, &["access_allow".to_owned()]))?;
+        requests.send(subscribe(
+            ResourceType::Extension,
+            &["access_allow".to_owned()],
+        ))?;
         // The agent responds in order, and each stream gets a new certificate. So this response is the last one.
         requests.send(subscribe(ResourceType::Secret, &["default".to_owned()]))?;
         let mut request = Request::new(UnboundedReceiverStream::new(receiver));
-        request.metadata_mut().insert("isthmus-token", self.pod.token.parse()?);
+        request
+            .metadata_mut()
+            .insert("isthmus-token", self.pod.token.parse()?);
         let mut client = AggregatedDiscoveryServiceClient::new(channel);
-        let mut responses = client.delta_aggregated_resources(request).await?.into_inner();
+        let mut responses = client
+            .delta_aggregated_resources(request)
+            .await?
+            .into_inner();
         while let Some(response) = responses.message().await? {
             let kind = ResourceType::from_type_url(&response.type_url).context("unknown type")?;
             requests.send(acknowledge(&response))?;
             let at = Instant::now();
-            let applied = |part| self.applied.send(Applied { sidecar: self.number, part, at });
+            let applied = |part| {
+                self.applied.send(Applied {
+                    sidecar: self.number,
+                    part,
+                    at,
+                })
+            };
             match kind {
                 ResourceType::Secret => applied(Part::Everything)?,
                 ResourceType::Endpoint => applied(Part::Endpoint)?,
@@ -123,19 +148,38 @@ impl Proxy {
                 _ => {}
             }
             let versions = self.versions.entry(kind).or_default();
-            versions.extend(response.resources.into_iter().map(|resource| (resource.name, resource.version)));
+            versions.extend(
+                response
+                    .resources
+                    .into_iter()
+                    .map(|resource| (resource.name, resource.version)),
+            );
         }
         Ok(())
     }
 
     fn node(&self) -> Node {
-        let text = |text: &str| Value { kind: Some(Kind::StringValue(text.to_owned())) };
+        let text = |text: &str| Value {
+            kind: Some(Kind::StringValue(text.to_owned())),
+        };
         let of = |fields: Vec<(&str, Value)>| Struct {
-            fields: fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
+            fields: fields
+                .into_iter()
+                .map(|(name, value)| (name.to_owned(), value))
+                .collect(),
         };
         let settings = of(vec![("pod_ips", text(&self.pod.address))]);
-        let metadata = of(vec![("isthmus", Value { kind: Some(Kind::StructValue(settings)) })]);
-        Node { id: format!("p{}", self.number), metadata: Some(metadata), ..Node::default() }
+        let metadata = of(vec![(
+            "isthmus",
+            Value {
+                kind: Some(Kind::StructValue(settings)),
+            },
+        )]);
+        Node {
+            id: format!("p{}", self.number),
+            metadata: Some(metadata),
+            ..Node::default()
+        }
     }
 }
 

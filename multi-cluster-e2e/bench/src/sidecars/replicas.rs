@@ -33,16 +33,24 @@ const BATCH: usize = 50;
 /// # Errors
 /// If a program is missing, or the setup fails.
 pub async fn measure(sidecars: usize, services: usize) -> anyhow::Result<Vec<BenchResult>> {
-    ensure!(sidecars > 1 && services > 0, "--sidecars must be at least 2, and --services at least 1");
+    ensure!(
+        sidecars > 1 && services > 0,
+        "--sidecars must be at least 2, and --services at least 1"
+    );
     raise_file_limit();
-    let cluster = MeshCluster::start("[replicas]\nname = 'first'\nlisten = '127.0.0.1:0'\n").await?;
+    let cluster =
+        MeshCluster::start("[replicas]\nname = 'first'\nlisten = '127.0.0.1:0'\n").await?;
     let measured = interruptible(run(&cluster, sidecars, services)).await;
     let measured = measured.map_err(|error| cluster.with_log(&error));
     cluster.stop().await?;
     measured
 }
 
-async fn run(cluster: &MeshCluster, sidecars: usize, services: usize) -> anyhow::Result<Vec<BenchResult>> {
+async fn run(
+    cluster: &MeshCluster,
+    sidecars: usize,
+    services: usize,
+) -> anyhow::Result<Vec<BenchResult>> {
     eprintln!("writing {services} services and {sidecars} pods");
     let mut services = services::services(services, 2 * services);
     cluster.create_services(&services).await?;
@@ -50,8 +58,10 @@ async fn run(cluster: &MeshCluster, sidecars: usize, services: usize) -> anyhow:
     cluster.create_rules(&services).await?;
     let called = cluster.addresses(services.iter().take(CALLED)).await?;
     let leader = cluster.agent.agent_name();
-    let (to_leader, to_follower) =
-        (cluster.connector(cluster.control).await?, cluster.connector(add_replica(cluster).await?).await?);
+    let (to_leader, to_follower) = (
+        cluster.connector(cluster.control).await?,
+        cluster.connector(add_replica(cluster).await?).await?,
+    );
     let (applied, mut changes) = Changes::new(sidecars);
     let is_killed = Arc::new(AtomicBool::new(false));
     let to_leader = until(Arc::clone(&is_killed), to_leader, Arc::clone(&to_follower));
@@ -60,15 +70,30 @@ async fn run(cluster: &MeshCluster, sidecars: usize, services: usize) -> anyhow:
     let (mut pods, mut tasks) = (pods.into_iter(), Vec::new());
     for first in (0..sidecars).step_by(BATCH) {
         for (number, pod) in (first..first + BATCH).zip(&mut pods) {
-            let connect = Arc::clone(if number < sidecars / 2 { &to_leader } else { &to_follower });
-            tasks.push(Proxy::new(number, pod, Arc::clone(&called), applied.clone()).start(connect));
+            let connect = Arc::clone(if number < sidecars / 2 {
+                &to_leader
+            } else {
+                &to_follower
+            });
+            tasks
+                .push(Proxy::new(number, pod, Arc::clone(&called), applied.clone()).start(connect));
         }
-        changes.wait_for(first..tasks.len(), Part::Everything, Instant::now()).await?;
+        changes
+            .wait_for(first..tasks.len(), Part::Everything, Instant::now())
+            .await?;
     }
-    let start_cpu = (cluster.cpu(&leader)? + cluster.cpu(FOLLOWER)? - before) / u32::try_from(sidecars)?;
+    let start_cpu =
+        (cluster.cpu(&leader)? + cluster.cpu(FOLLOWER)? - before) / u32::try_from(sidecars)?;
 
     let result = |case: &str, metric, unit, value| {
-        BenchResult::lower_is_better("replicas", format!("{case}-{sidecars}"), metric, unit, value, 1)
+        BenchResult::lower_is_better(
+            "replicas",
+            format!("{case}-{sidecars}"),
+            metric,
+            unit,
+            value,
+            1,
+        )
     };
     let called = services.get_mut(..called.len()).context("no services")?;
     let (time, cpu) = change_endpoints(cluster, called, &mut changes, &leader).await?;
@@ -76,7 +101,14 @@ async fn run(cluster: &MeshCluster, sidecars: usize, services: usize) -> anyhow:
         result("two", "new-sidecar-cpu", "ms", millis(start_cpu)),
         result("two", "endpoint-p50", "ms", time),
         result("two", "endpoint-cpu", "ms", millis(cpu)),
-        result("two", "rss", "MB", cluster.megabytes(&leader)?.max(cluster.megabytes(FOLLOWER)?)),
+        result(
+            "two",
+            "rss",
+            "MB",
+            cluster
+                .megabytes(&leader)?
+                .max(cluster.megabytes(FOLLOWER)?),
+        ),
     ];
 
     eprintln!("killing the leader");
@@ -84,9 +116,16 @@ async fn run(cluster: &MeshCluster, sidecars: usize, services: usize) -> anyhow:
     let (start, before) = (Instant::now(), cluster.cpu(FOLLOWER)?);
     is_killed.store(true, Ordering::Relaxed);
     cluster.lab.stop(&leader, true).await?;
-    let recovery = changes.wait_for(0..sidecars / 2, Part::Everything, start).await?;
+    let recovery = changes
+        .wait_for(0..sidecars / 2, Part::Everything, start)
+        .await?;
     results.push(result("recovery", "time", "ms", millis(recovery)));
-    results.push(result("recovery", "cpu", "ms", millis(cluster.cpu(FOLLOWER)? - before)));
+    results.push(result(
+        "recovery",
+        "cpu",
+        "ms",
+        millis(cluster.cpu(FOLLOWER)? - before),
+    ));
     let (time, cpu) = change_endpoints(cluster, called, &mut changes, FOLLOWER).await?;
     results.extend([
         result("one", "endpoint-p50", "ms", time),
@@ -113,23 +152,39 @@ async fn change_endpoints(
         cluster.update_endpoints(service).await?;
         times.add(changes.wait(Part::Endpoint, start).await?);
     }
-    Ok((times.percentile_ms(50), (cluster.cpu(agent)? - before) / CHANGES))
+    Ok((
+        times.percentile_ms(50),
+        (cluster.cpu(agent)? - before) / CHANGES,
+    ))
 }
 
 /// Connects to `first` until the flag is set, and then to `second`.
 fn until(flag: Arc<AtomicBool>, first: Connect, second: Connect) -> Connect {
-    Arc::new(move || if flag.load(Ordering::Relaxed) { second() } else { first() })
+    Arc::new(move || {
+        if flag.load(Ordering::Relaxed) {
+            second()
+        } else {
+            first()
+        }
+    })
 }
 
 /// Starts the second replica, and returns its address for sidecars.
 async fn add_replica(cluster: &MeshCluster) -> anyhow::Result<SocketAddr> {
     let (lab, mut ports) = (&cluster.lab, Ports::new(PortChoice::Random));
-    let (control, http) = (ports.pick(cluster.control.ip(), 0)?, ports.pick(cluster.control.ip(), 0)?);
+    let (control, http) = (
+        ports.pick(cluster.control.ip(), 0)?,
+        ports.pick(cluster.control.ip(), 0)?,
+    );
     let directory = lab.layout().cluster("east");
-    let mut config: toml::Value = toml::from_str(&std::fs::read_to_string(directory.join("agent.toml"))?)?;
+    let mut config: toml::Value =
+        toml::from_str(&std::fs::read_to_string(directory.join("agent.toml"))?)?;
     let any = "127.0.0.1:0".to_owned();
     for (key, value) in [
-        (&["data_dir"][..], directory.join("data-2").display().to_string()),
+        (
+            &["data_dir"][..],
+            directory.join("data-2").display().to_string(),
+        ),
         (&["replicas", "name"], "second".to_owned()),
         (&["control", "listen"], control.to_string()),
         (&["http", "listen"], http.to_string()),
@@ -137,12 +192,17 @@ async fn add_replica(cluster: &MeshCluster) -> anyhow::Result<SocketAddr> {
         (&["dns", "listen"], any.clone()),
         (&["sidecars", "webhook"], any),
     ] {
-        *key.iter().try_fold(&mut config, |table, name| table.get_mut(name)).context("a key is missing")? =
-            value.into();
+        *key.iter()
+            .try_fold(&mut config, |table, name| table.get_mut(name))
+            .context("a key is missing")? = value.into();
     }
     let path = directory.join("agent-2.toml");
     write_secret(&path, &toml::to_string(&config)?)?;
-    lab.launch(FOLLOWER, lab.binaries().program("isthmus-agent")?, vec!["--config".into(), path.into()])?;
+    lab.launch(
+        FOLLOWER,
+        lab.binaries().program("isthmus-agent")?,
+        vec!["--config".into(), path.into()],
+    )?;
     lab.wait_ready(FOLLOWER, http).await?;
     Ok(control)
 }

@@ -7,7 +7,9 @@ use anyhow::ensure;
 use federation_model::Bundle;
 use federation_trust::authorize::AllowAll;
 use federation_trust::csr::verify_csr;
-use federation_trust::tls::{ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config};
+use federation_trust::tls::{
+    ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config,
+};
 use federation_trust::{
     BundleSet, DomainCa, Identity, Lifetime, PrivateKey, SharedBundles, SharedIdentity, provider,
 };
@@ -30,7 +32,10 @@ impl Configs {
     pub(super) fn new() -> anyhow::Result<Self> {
         let domain = "east.lab".parse()?;
         let ca = DomainCa::create(&domain, Lifetime::starting_at(SystemTime::now(), 9 * DAY))?;
-        Ok(Self { isthmus: isthmus_configs(&ca)?, rustls: rustls_configs(&ca)? })
+        Ok(Self {
+            isthmus: isthmus_configs(&ca)?,
+            rustls: rustls_configs(&ca)?,
+        })
     }
 
     pub(super) fn isthmus(&self) -> anyhow::Result<()> {
@@ -45,13 +50,20 @@ impl Configs {
 fn isthmus_configs(ca: &DomainCa) -> anyhow::Result<(Arc<ClientConfig>, Arc<ServerConfig>)> {
     let key = PrivateKey::generate()?;
     let id = "spiffe://east.lab/ns/demo/sa/echo".parse()?;
-    let chain = ca.issue(&verify_csr(&key.csr()?.0)?, &id, Lifetime::starting_at(SystemTime::now(), DAY))?;
+    let chain = ca.issue(
+        &verify_csr(&key.csr()?.0)?,
+        &id,
+        Lifetime::starting_at(SystemTime::now(), DAY),
+    )?;
     let identity = SharedIdentity::new(Identity::new(chain, &key)?);
     let bundle = Bundle::new(ca.domain().clone(), vec![ca.ca_certificate()], 1, 0);
     let bundles = SharedBundles::new(BundleSet::from_bundles([&bundle]).0);
     let client = client_config(ClientTls {
         identity: Some(identity.clone()),
-        server: ServerAuth::Bundles { bundles: bundles.clone(), authorize: Arc::new(AllowAll) },
+        server: ServerAuth::Bundles {
+            bundles: bundles.clone(),
+            authorize: Arc::new(AllowAll),
+        },
         alpn: Vec::new(),
     })?;
     let authorize = Arc::new(AllowAll);
@@ -75,7 +87,8 @@ fn rustls_configs(ca: &DomainCa) -> anyhow::Result<(Arc<ClientConfig>, Arc<Serve
     roots.add(ca.certificate().clone())?;
     let roots = Arc::new(roots);
     let versions = [&rustls::version::TLS13, &rustls::version::TLS12];
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider()).build()?;
+    let verifier =
+        WebPkiServerVerifier::builder_with_provider(roots.clone(), provider()).build()?;
     let mut client = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&versions)?
         .with_webpki_verifier(verifier)
@@ -114,7 +127,10 @@ fn handshake(client: &Arc<ClientConfig>, server: &Arc<ServerConfig>) -> anyhow::
         }
         wire.clear();
     }
-    ensure!(!client.is_handshaking() && !server.is_handshaking(), "the handshake is not complete");
+    ensure!(
+        !client.is_handshaking() && !server.is_handshaking(),
+        "the handshake is not complete"
+    );
     Ok(())
 }
 

@@ -64,18 +64,33 @@ impl Case {
         !matches!(self, Self::Connect | Self::Sparse)
     }
 
-    pub(super) fn result(self, path: &str, ours: &Measurement, direct: &Measurement) -> BenchResult {
+    pub(super) fn result(
+        self,
+        path: &str,
+        ours: &Measurement,
+        direct: &Measurement,
+    ) -> BenchResult {
         let case = format!("{}/{path}", self.name());
-        let latency = || BenchResult::lower_is_better("wan", &case, "p50", "ms", ours.value, ours.samples);
+        let latency =
+            || BenchResult::lower_is_better("wan", &case, "p50", "ms", ours.value, ours.samples);
         let (result, target) = match self {
             Self::Download | Self::Upload | Self::Downloads | Self::Uploads => (
-                BenchResult::higher_is_better("wan", &case, "throughput", "Mbit/s", ours.value, ours.samples),
+                BenchResult::higher_is_better(
+                    "wan",
+                    &case,
+                    "throughput",
+                    "Mbit/s",
+                    ours.value,
+                    ours.samples,
+                ),
                 0.9,
             ),
             Self::Mixed | Self::Pages => (latency(), 1.2),
             Self::Connect | Self::Sparse => (latency(), 1.1),
         };
-        result.compared_with("direct", direct.value).with_target_ratio(target)
+        result
+            .compared_with("direct", direct.value)
+            .with_target_ratio(target)
     }
 
     pub(super) async fn measure(
@@ -102,7 +117,10 @@ impl Case {
 }
 
 /// The latency of small requests on one connection of an idle link.
-pub(super) async fn idle_latency(address: SocketAddr, options: &Options) -> anyhow::Result<Measurement> {
+pub(super) async fn idle_latency(
+    address: SocketAddr,
+    options: &Options,
+) -> anyhow::Result<Measurement> {
     Run::new(address, options).requests(1, SMALL_BYTES).await
 }
 
@@ -123,7 +141,10 @@ async fn beside(
 
 fn median(latencies: Vec<Duration>) -> Measurement {
     let samples = Samples::from_iter(latencies);
-    Measurement { value: samples.percentile_ms(50), samples: samples.count() }
+    Measurement {
+        value: samples.percentile_ms(50),
+        samples: samples.count(),
+    }
 }
 
 /// One case on one path.
@@ -135,9 +156,15 @@ struct Run {
 
 impl Run {
     fn new(address: SocketAddr, options: &Options) -> Self {
-        let (warm_up, time) =
-            (options.round_trip * WARM_UP_ROUND_TRIPS, Duration::from_secs(options.seconds));
-        Self { address, warm_up, time }
+        let (warm_up, time) = (
+            options.round_trip * WARM_UP_ROUND_TRIPS,
+            Duration::from_secs(options.seconds),
+        );
+        Self {
+            address,
+            warm_up,
+            time,
+        }
     }
 
     async fn throughput(&self, received_bytes: &AtomicU64) -> anyhow::Result<Measurement> {
@@ -145,7 +172,10 @@ impl Run {
         let (started, before) = (Instant::now(), received_bytes.load(Ordering::Relaxed));
         sleep(self.time).await;
         let megabits = (received_bytes.load(Ordering::Relaxed) - before) as f64 * 8e-6;
-        Ok(Measurement { value: megabits / started.elapsed().as_secs_f64(), samples: 1 })
+        Ok(Measurement {
+            value: megabits / started.elapsed().as_secs_f64(),
+            samples: 1,
+        })
     }
 
     async fn requests(&self, connections: u32, bytes: u64) -> anyhow::Result<Measurement> {
@@ -173,7 +203,10 @@ impl Run {
         let (start, mut latencies) = (Instant::now(), Vec::new());
         while start.elapsed() < self.time {
             let started = Instant::now();
-            Client::connect(self.address).await?.get(SMALL_BYTES).await?;
+            Client::connect(self.address)
+                .await?
+                .get(SMALL_BYTES)
+                .await?;
             latencies.push(started.elapsed());
         }
         Ok(median(latencies))

@@ -33,14 +33,24 @@ pub(super) async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult
         let [memory, cpu] = usage;
         eprintln!("  {count} clusters: {memory:.1} MB, {cpu:.1} % CPU");
         let (first_count, first_usage) = *first.get_or_insert((count, usage));
-        for (((metric, unit), value), base) in
-            [("rss", "MB"), ("cpu", "%")].into_iter().zip(usage).zip(first_usage)
+        for (((metric, unit), value), base) in [("rss", "MB"), ("cpu", "%")]
+            .into_iter()
+            .zip(usage)
+            .zip(first_usage)
         {
-            let result =
-                BenchResult::lower_is_better("wan", format!("fleet/{count}"), metric, unit, value, 1);
+            let result = BenchResult::lower_is_better(
+                "wan",
+                format!("fleet/{count}"),
+                metric,
+                unit,
+                value,
+                1,
+            );
             let linear = base * f64::from(count) / f64::from(first_count);
             results.push(if count > first_count {
-                result.compared_with("linear", linear).with_target_ratio(1.0)
+                result
+                    .compared_with("linear", linear)
+                    .with_target_ratio(1.0)
             } else {
                 result
             });
@@ -67,31 +77,52 @@ async fn relay_usage(count: u16, time: Duration) -> anyhow::Result<([f64; 2], Du
         let name = format!("c{number}");
         clusters.push((name.parse::<ClusterId>()?, new_ca(&name)?));
     }
-    let (relay_config, configs) =
-        (relay_config(&relay_ca, &clusters, internal)?, cluster_configs(&relay_ca, &clusters, public)?);
+    let (relay_config, configs) = (
+        relay_config(&relay_ca, &clusters, internal)?,
+        cluster_configs(&relay_ca, &clusters, public)?,
+    );
 
-    let settings = format!("listen = '{public}'\ninternal_listen = '{internal}'\nhttp_listen = '{http}'");
-    let (relay, _agent) =
-        start_gateway_with(&directory.path().join(RELAY), &settings, relay_ca, &relay_config).await?;
+    let settings =
+        format!("listen = '{public}'\ninternal_listen = '{internal}'\nhttp_listen = '{http}'");
+    let (relay, _agent) = start_gateway_with(
+        &directory.path().join(RELAY),
+        &settings,
+        relay_ca,
+        &relay_config,
+    )
+    .await?;
     let (observer, mut gateways) = (Observer::new()?, Vec::new());
     for ((id, ca), config) in clusters.into_iter().zip(&configs) {
         let settings = format!("listen = '{}'\nhttp_listen = '{}'", pick()?, pick()?);
-        gateways.push(start_gateway_with(&directory.path().join(id.as_str()), &settings, ca, config).await?);
+        gateways.push(
+            start_gateway_with(&directory.path().join(id.as_str()), &settings, ca, config).await?,
+        );
     }
-    let poll = || async { Ok(Condition::from_result(expect_all_reachable(&observer, http, count).await)) };
+    let poll = || async {
+        Ok(Condition::from_result(
+            expect_all_reachable(&observer, http, count).await,
+        ))
+    };
     wait_until("the relay to reach all clusters", CONNECT_TIMEOUT, poll).await?;
     // The retries of the start end.
     sleep(time).await;
 
     let (start, before) = (Instant::now(), cpu_time(relay.pid())?);
     sleep(time).await;
-    let cpu = cpu_time(relay.pid())?.saturating_sub(before).div_duration_f64(start.elapsed());
+    let cpu = cpu_time(relay.pid())?
+        .saturating_sub(before)
+        .div_duration_f64(start.elapsed());
     let memory = relay.memory();
     expect_all_reachable(&observer, http, count).await?;
 
     drop(relay);
     let closed = || async {
-        Ok(Condition::from_result(TcpListener::bind(public).await.map(drop).context("it listens")))
+        Ok(Condition::from_result(
+            TcpListener::bind(public)
+                .await
+                .map(drop)
+                .context("it listens"),
+        ))
     };
     wait_until("the relay to end", CONNECT_TIMEOUT, closed).await?;
     let (start, _relay) = (Instant::now(), run_gateway(&directory.path().join(RELAY))?);
@@ -109,7 +140,10 @@ fn relay_config(
     config.paths.internal_addresses.insert(internal);
     for (id, _) in clusters {
         config.peers.insert(id.clone(), [internal].into());
-        config.paths.reverse_from.extend([ReverseCluster::entry(id.clone(), true)]);
+        config
+            .paths
+            .reverse_from
+            .extend([ReverseCluster::entry(id.clone(), true)]);
     }
     Ok(config)
 }
@@ -123,24 +157,49 @@ fn cluster_configs(
     let relay: ClusterId = RELAY.parse()?;
     let shifted = |by| clusters.iter().cycle().skip(by);
     let mut configs = Vec::new();
-    for ((own, next), previous) in clusters.iter().zip(shifted(1)).zip(shifted(clusters.len() - 1)) {
-        let [trust_own, trust_next, trust_previous] = [own, next, previous].map(|(id, ca)| (id.as_str(), ca));
+    for ((own, next), previous) in clusters
+        .iter()
+        .zip(shifted(1))
+        .zip(shifted(clusters.len() - 1))
+    {
+        let [trust_own, trust_next, trust_previous] =
+            [own, next, previous].map(|(id, ca)| (id.as_str(), ca));
         let mut config = config(&[trust_own, trust_next, trust_previous, (RELAY, relay_ca)])?;
-        config.peers = [&relay, &next.0].map(|id| (id.clone(), [public].into())).into();
-        config.paths.reverse_to.insert(relay.clone(), [public].into());
-        config.paths.relay_addresses.insert(next.0.clone(), [(public, relay.clone())].into());
+        config.peers = [&relay, &next.0]
+            .map(|id| (id.clone(), [public].into()))
+            .into();
+        config
+            .paths
+            .reverse_to
+            .insert(relay.clone(), [public].into());
+        config
+            .paths
+            .relay_addresses
+            .insert(next.0.clone(), [(public, relay.clone())].into());
         configs.push(config);
     }
     Ok(configs)
 }
 
 /// An answered probe of the relay needs the cluster's reverse session.
-async fn expect_all_reachable(observer: &Observer, relay: SocketAddr, count: u16) -> anyhow::Result<()> {
+async fn expect_all_reachable(
+    observer: &Observer,
+    relay: SocketAddr,
+    count: u16,
+) -> anyhow::Result<()> {
     let status = observer.status(relay).await?;
-    let links = status.get("links").and_then(|links| links.as_array()).context("the relay has no links")?;
-    let reachable =
-        links.iter().filter(|link| link.get("answers").is_some_and(|answers| answers == true)).count();
-    ensure!(reachable == usize::from(count), "the relay reaches {reachable} of {count} clusters");
+    let links = status
+        .get("links")
+        .and_then(|links| links.as_array())
+        .context("the relay has no links")?;
+    let reachable = links
+        .iter()
+        .filter(|link| link.get("answers").is_some_and(|answers| answers == true))
+        .count();
+    ensure!(
+        reachable == usize::from(count),
+        "the relay reaches {reachable} of {count} clusters"
+    );
     Ok(())
 }
 

@@ -40,7 +40,11 @@ impl Server {
                 connections.spawn(serve(stream, counter.clone()));
             }
         });
-        Ok(Self { address, uploaded_bytes, _task: AbortOnDropHandle::new(task) })
+        Ok(Self {
+            address,
+            uploaded_bytes,
+            _task: AbortOnDropHandle::new(task),
+        })
     }
 
     /// Counts the received bytes of uploads that start from now on. Ends earlier ones, whose rest in a proxy would still load the link.
@@ -51,11 +55,18 @@ impl Server {
     }
 }
 
-async fn serve(stream: TcpStream, mut uploaded_bytes: watch::Receiver<Arc<AtomicU64>>) -> anyhow::Result<()> {
+async fn serve(
+    stream: TcpStream,
+    mut uploaded_bytes: watch::Receiver<Arc<AtomicU64>>,
+) -> anyhow::Result<()> {
     let mut connection = Connection::new(stream)?;
     loop {
         let request = connection.read_head().await?;
-        let bytes = request.split(['/', ' ']).nth(2).context("the request has no path")?.parse()?;
+        let bytes = request
+            .split(['/', ' '])
+            .nth(2)
+            .context("the request has no path")?
+            .parse()?;
         if request.starts_with("POST") {
             let counter = Arc::clone(&uploaded_bytes.borrow_and_update());
             return tokio::select! {
@@ -92,13 +103,19 @@ impl Client {
     pub(super) async fn upload(mut self) -> anyhow::Result<()> {
         // Otherwise the kernel would send the rest of its buffer during the next measurement.
         self.0.stream.get_ref().set_zero_linger()?;
-        self.0.write(&request_head("POST", ENDLESS_BYTES), ENDLESS_BYTES).await
+        self.0
+            .write(&request_head("POST", ENDLESS_BYTES), ENDLESS_BYTES)
+            .await
     }
 
     async fn fetch(&mut self, bytes: u64, received: &AtomicU64) -> anyhow::Result<()> {
         self.0.write(&request_head("GET", bytes), 0).await?;
         let head = self.0.read_head().await?;
-        ensure!(head.starts_with("HTTP/1.1 200"), "unexpected response: {}", head.trim());
+        ensure!(
+            head.starts_with("HTTP/1.1 200"),
+            "unexpected response: {}",
+            head.trim()
+        );
         self.0.read_body(bytes, received).await
     }
 }
@@ -114,13 +131,18 @@ struct Connection {
 impl Connection {
     fn new(stream: TcpStream) -> anyhow::Result<Self> {
         stream.set_nodelay(true)?;
-        Ok(Self { stream: BufReader::with_capacity(BLOCK_BYTES, stream) })
+        Ok(Self {
+            stream: BufReader::with_capacity(BLOCK_BYTES, stream),
+        })
     }
 
     async fn read_head(&mut self) -> anyhow::Result<String> {
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
-            ensure!(self.stream.read_line(&mut head).await? > 0, "the connection was closed");
+            ensure!(
+                self.stream.read_line(&mut head).await? > 0,
+                "the connection was closed"
+            );
         }
         Ok(head)
     }
@@ -142,7 +164,9 @@ impl Connection {
         let (bytes, block) = (usize::try_from(body_bytes)?, &[0; BLOCK_BYTES]);
         let head = format!("{head}\r\ncontent-length: {bytes}\r\n\r\n");
         let (remainder, _) = block.split_at(bytes % BLOCK_BYTES);
-        self.stream.write_all(&[head.as_bytes(), remainder].concat()).await?;
+        self.stream
+            .write_all(&[head.as_bytes(), remainder].concat())
+            .await?;
         for _ in 0..bytes / BLOCK_BYTES {
             self.stream.write_all(block).await?;
         }

@@ -47,28 +47,54 @@ pub(super) enum RelayCase {
 }
 
 /// Measures these cases, or all if there is none.
-pub(super) async fn measure(cases: &[RelayCase], options: &Options) -> anyhow::Result<Vec<BenchResult>> {
+pub(super) async fn measure(
+    cases: &[RelayCase],
+    options: &Options,
+) -> anyhow::Result<Vec<BenchResult>> {
     let [far, near] = [options.round_trip, options.round_trip / 2].map(|round_trip| Quality {
         round_trip,
         bandwidth: Some(options.bandwidth),
         ..Quality::default()
     });
     let spec = LabSpec {
-        clusters: vec!["east".parse()?, "west".parse()?, "south".parse()?, "north".parse()?],
-        wan: format!("east-west={far},east-north={far},east-south={near},south-west={near}").parse()?,
+        clusters: vec![
+            "east".parse()?,
+            "west".parse()?,
+            "south".parse()?,
+            "north".parse()?,
+        ],
+        wan: format!("east-west={far},east-north={far},east-south={near},south-west={near}")
+            .parse()?,
         ..LabSpec::default()
     };
     let mut results = Vec::new();
-    for case in if cases.is_empty() { RelayCase::value_variants() } else { cases } {
+    for case in if cases.is_empty() {
+        RelayCase::value_variants()
+    } else {
+        cases
+    } {
         eprintln!("{}", format!("{case:?}").to_lowercase());
         results.extend(match case {
             RelayCase::Cut => {
-                let spec = LabSpec { relays: vec!["south".parse()?], ..spec.clone() };
-                in_lab(spec, async |lab, server, paths| cut(lab, server, paths, options).await).await?
+                let spec = LabSpec {
+                    relays: vec!["south".parse()?],
+                    ..spec.clone()
+                };
+                in_lab(spec, async |lab, server, paths| {
+                    cut(lab, server, paths, options).await
+                })
+                .await?
             }
             RelayCase::Nat => {
-                let spec = LabSpec { nat: vec!["west".parse()?], real_nat: true, ..spec.clone() };
-                in_lab(spec, async |lab, server, paths| nat(lab, server, paths, options).await).await?
+                let spec = LabSpec {
+                    nat: vec!["west".parse()?],
+                    real_nat: true,
+                    ..spec.clone()
+                };
+                in_lab(spec, async |lab, server, paths| {
+                    nat(lab, server, paths, options).await
+                })
+                .await?
             }
             RelayCase::Fleet => interruptible(fleet::measure(options)).await?,
         });
@@ -84,15 +110,21 @@ async fn cut(
 ) -> anyhow::Result<Vec<BenchResult>> {
     // Gateways derive their timeouts from the round trips that they have measured.
     sleep(Duration::from_secs(options.seconds)).await;
-    lab.wan()?.change(["east", "west"], &LinkChange::Status(LinkStatus::Down))?;
+    lab.wan()?
+        .change(["east", "west"], &LinkChange::Status(LinkStatus::Down))?;
     let mut results = recoveries("cut", paths, CUT_TARGET).await?;
 
     let [direct, envoy, gateways] = paths.map(|(_, address)| idle_latency(address, options));
     let (direct, envoy, gateways) = tokio::try_join!(direct, envoy, gateways)?;
     for (case, ours) in [("relay/envoy", envoy), ("relay/gateways", gateways)] {
-        let result = BenchResult::lower_is_better("wan", case, "p50", "ms", ours.value, ours.samples);
+        let result =
+            BenchResult::lower_is_better("wan", case, "p50", "ms", ours.value, ours.samples);
         let target = millis(options.round_trip) + ADDED_LATENCY_TARGET;
-        results.push(result.compared_with("direct", direct.value).with_target(target));
+        results.push(
+            result
+                .compared_with("direct", direct.value)
+                .with_target(target),
+        );
     }
     results.extend(throughput("relay", server, paths, options).await?);
 
@@ -138,8 +170,13 @@ async fn recoveries(
 ) -> anyhow::Result<Vec<BenchResult>> {
     try_join_all(proxied.iter().map(async |(path, address)| {
         let case = format!("{fault}/{path}");
-        let time = recovery(*address).await.with_context(|| format!("{case} failed"))?;
-        Ok(BenchResult::lower_is_better("wan", case, "recovery", "ms", millis(time), 1).with_target(target))
+        let time = recovery(*address)
+            .await
+            .with_context(|| format!("{case} failed"))?;
+        Ok(
+            BenchResult::lower_is_better("wan", case, "recovery", "ms", millis(time), 1)
+                .with_target(target),
+        )
     }))
     .await
 }
@@ -149,10 +186,15 @@ async fn recovery(address: SocketAddr) -> anyhow::Result<Duration> {
     let start = Instant::now();
     let attempt = async |number| {
         sleep_until(start + ATTEMPT_INTERVAL * number).await;
-        timeout(ATTEMPT_TIMEOUT, async { Client::connect(address).await?.get(0).await }).await??;
+        timeout(ATTEMPT_TIMEOUT, async {
+            Client::connect(address).await?.get(0).await
+        })
+        .await??;
         anyhow::Ok(start.elapsed())
     };
-    let mut attempts = stream::iter(0..MAX_ATTEMPTS).map(&attempt).buffered(MAX_ATTEMPTS as usize);
+    let mut attempts = stream::iter(0..MAX_ATTEMPTS)
+        .map(&attempt)
+        .buffered(MAX_ATTEMPTS as usize);
     let mut responses = Vec::new();
     while responses.len() < STABLE_ATTEMPTS {
         match attempts.next().await.context("the path did not recover")? {

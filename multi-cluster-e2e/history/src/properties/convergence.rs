@@ -16,8 +16,12 @@ pub fn violations(history: &History) -> Vec<Violation> {
     let mut seen: BTreeMap<&WatcherName, Revision> = BTreeMap::new();
     for event in &history.events {
         match event {
-            Event::Acknowledged { revision: Some(revision), .. } => latest = latest.max(*revision),
-            Event::SnapshotEnded { watcher, revision } | Event::Progressed { watcher, revision } => {
+            Event::Acknowledged {
+                revision: Some(revision),
+                ..
+            } => latest = latest.max(*revision),
+            Event::SnapshotEnded { watcher, revision }
+            | Event::Progressed { watcher, revision } => {
                 seen.insert(watcher, *revision);
             }
             Event::Settled { watchers } => {
@@ -25,7 +29,11 @@ pub fn violations(history: &History) -> Vec<Violation> {
                     let at = seen.get(watcher).copied().unwrap_or_default();
                     if at < latest {
                         let (watcher, acknowledged) = (watcher.clone(), latest);
-                        violations.push(Violation::WatcherBehind { watcher, at, acknowledged });
+                        violations.push(Violation::WatcherBehind {
+                            watcher,
+                            at,
+                            acknowledged,
+                        });
                     }
                 }
             }
@@ -54,7 +62,10 @@ mod tests {
             ack(1, 5),
             settled(&["east", "north"]),
         ];
-        let found: Vec<_> = violations(&History { events }).iter().map(ToString::to_string).collect();
+        let found: Vec<_> = violations(&History { events })
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         assert_eq!(
             found,
             [

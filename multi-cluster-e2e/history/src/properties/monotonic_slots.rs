@@ -49,10 +49,17 @@ pub fn violations(writes: &Writes, observations: &Observations) -> Vec<Violation
         let mut check = SlotCheck {
             slot,
             writes: of_slot,
-            lower_bound: LowerBound { position: 0, revision: Revision(0), acknowledged: false },
+            lower_bound: LowerBound {
+                position: 0,
+                revision: Revision(0),
+                acknowledged: false,
+            },
             violations: Vec::new(),
         };
-        check.run(&acknowledgements(of_slot, &bounds), &observations_of(writes, slot, observations));
+        check.run(
+            &acknowledgements(of_slot, &bounds),
+            &observations_of(writes, slot, observations),
+        );
         violations.append(&mut check.violations);
     }
     violations
@@ -64,13 +71,20 @@ fn acknowledgements(writes: &[Write], bounds: &Bounds) -> Vec<(Revision, usize)>
         let (at, revision) = write.acknowledged?;
         revision.or_else(|| bounds.after(at))
     };
-    let mut all: Vec<_> =
-        writes.iter().enumerate().filter_map(|(index, write)| Some((by(write)?, index + 1))).collect();
+    let mut all: Vec<_> = writes
+        .iter()
+        .enumerate()
+        .filter_map(|(index, write)| Some((by(write)?, index + 1)))
+        .collect();
     all.sort_unstable();
     all
 }
 
-fn observations_of<'a>(writes: &Writes, slot: &Slot, observations: &'a Observations) -> Vec<Observation<'a>> {
+fn observations_of<'a>(
+    writes: &Writes,
+    slot: &Slot,
+    observations: &'a Observations,
+) -> Vec<Observation<'a>> {
     let mut observed = Vec::new();
     for watcher in &observations.watchers {
         let observation = |(point, saw): (&'a Point, Option<WriteId>)| Observation {
@@ -103,16 +117,30 @@ impl SlotCheck<'_> {
     fn run(&mut self, acknowledged: &[(Revision, usize)], observed: &[Observation<'_>]) {
         let mut acknowledged = acknowledged.iter().peekable();
         for group in observed.chunk_by(|a, b| a.revision == b.revision) {
-            let Some(revision) = group.first().map(|observation| observation.revision) else { continue };
+            let Some(revision) = group.first().map(|observation| observation.revision) else {
+                continue;
+            };
             while let Some((by, position)) = acknowledged.next_if(|(by, _)| *by <= revision) {
-                self.raise(LowerBound { position: *position, revision: *by, acknowledged: true });
+                self.raise(LowerBound {
+                    position: *position,
+                    revision: *by,
+                    acknowledged: true,
+                });
             }
-            self.violations.extend(consistent_revisions::violations(self.slot, self.writes, group));
+            self.violations.extend(consistent_revisions::violations(
+                self.slot,
+                self.writes,
+                group,
+            ));
             let mut reached = 0;
             for observation in group {
                 reached = reached.max(self.check(observation).unwrap_or_default());
             }
-            self.raise(LowerBound { position: reached, revision, acknowledged: false });
+            self.raise(LowerBound {
+                position: reached,
+                revision,
+                acknowledged: false,
+            });
         }
     }
 
@@ -143,30 +171,58 @@ impl SlotCheck<'_> {
     /// The earliest position from the lower bound on at which the slot looks empty.
     fn empty(&self, observation: &Observation<'_>) -> Option<usize> {
         (self.lower_bound.position..=self.writes.len()).find(|position| {
-            let Some(write) = position.checked_sub(1).and_then(|index| self.writes.get(index)) else {
+            let Some(write) = position
+                .checked_sub(1)
+                .and_then(|index| self.writes.get(index))
+            else {
                 return true;
             };
-            let could_be =
-                !write.refused && write.proposed_at < observation.at && write.after < observation.revision;
+            let could_be = !write.refused
+                && write.proposed_at < observation.at
+                && write.after < observation.revision;
             could_be && !Writes::shows(self.slot, write, observation.viewer)
         })
     }
 
     fn value(&mut self, observation: &Observation<'_>, index: usize) {
-        let Some(write) = self.writes.get(index) else { return };
-        let (id, slot, watcher, revision) =
-            (write.id, self.slot.clone(), observation.watcher.clone(), observation.revision);
+        let Some(write) = self.writes.get(index) else {
+            return;
+        };
+        let (id, slot, watcher, revision) = (
+            write.id,
+            self.slot.clone(),
+            observation.watcher.clone(),
+            observation.revision,
+        );
         if write.refused {
-            self.violations.push(Violation::RejectedWriteSeen { write: id, slot, watcher, revision });
+            self.violations.push(Violation::RejectedWriteSeen {
+                write: id,
+                slot,
+                watcher,
+                revision,
+            });
         } else if revision <= write.after {
             let after = write.after;
-            self.violations.push(Violation::SeenBeforeProposal { write: id, slot, after, watcher, revision });
+            self.violations.push(Violation::SeenBeforeProposal {
+                write: id,
+                slot,
+                after,
+                watcher,
+                revision,
+            });
         }
     }
 
     fn report_too_old(&mut self, observation: &Observation<'_>) {
-        let LowerBound { position, revision, acknowledged } = self.lower_bound;
-        let Some(id) = position.checked_sub(1).and_then(|index| self.writes.get(index)).map(|write| write.id)
+        let LowerBound {
+            position,
+            revision,
+            acknowledged,
+        } = self.lower_bound;
+        let Some(id) = position
+            .checked_sub(1)
+            .and_then(|index| self.writes.get(index))
+            .map(|write| write.id)
         else {
             return;
         };
@@ -178,10 +234,26 @@ impl SlotCheck<'_> {
         );
         self.violations.push(if acknowledged {
             let (acknowledged, by, revision) = (id, revision, observation.revision);
-            Violation::LostWrite { acknowledged, slot, by, watcher, saw, revision, server }
+            Violation::LostWrite {
+                acknowledged,
+                slot,
+                by,
+                watcher,
+                saw,
+                revision,
+                server,
+            }
         } else {
             let (earlier, earlier_revision, revision) = (id, revision, observation.revision);
-            Violation::RevertedSlot { slot, earlier, earlier_revision, watcher, saw, revision, server }
+            Violation::RevertedSlot {
+                slot,
+                earlier,
+                earlier_revision,
+                watcher,
+                saw,
+                revision,
+                server,
+            }
         });
     }
 }
@@ -196,8 +268,9 @@ struct Bounds {
 impl Bounds {
     fn of(writes: &Writes) -> Self {
         let all = writes.by_slot.values().flatten();
-        let mut smallest: Vec<_> =
-            all.filter_map(|write| Some((write.proposed_at, write.acknowledged?.1?))).collect();
+        let mut smallest: Vec<_> = all
+            .filter_map(|write| Some((write.proposed_at, write.acknowledged?.1?)))
+            .collect();
         smallest.sort_unstable();
         let mut least = Revision(u64::MAX);
         for (_, revision) in smallest.iter_mut().rev() {

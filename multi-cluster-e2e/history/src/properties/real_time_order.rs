@@ -19,8 +19,14 @@ pub fn violations(history: &History) -> Vec<Violation> {
             Event::Proposed { write, .. } => {
                 proposed_after.insert(*write, latest);
             }
-            Event::Acknowledged { write, revision: Some(revision) } => {
-                if let Some(before) = proposed_after.get(write).filter(|before| *before >= revision) {
+            Event::Acknowledged {
+                write,
+                revision: Some(revision),
+            } => {
+                if let Some(before) = proposed_after
+                    .get(write)
+                    .filter(|before| *before >= revision)
+                {
                     violations.push(Violation::ReorderedWrites {
                         later: *write,
                         before: *before,
@@ -41,7 +47,10 @@ mod tests {
     use crate::testing::{ack, ack_somewhere, correct_history, put};
 
     fn violations_of(events: Vec<Event>) -> Vec<String> {
-        violations(&History { events }).iter().map(ToString::to_string).collect()
+        violations(&History { events })
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     #[test]
@@ -49,7 +58,9 @@ mod tests {
         assert_eq!(violations(&correct_history()), []);
         assert!(violations_of(vec![put(1, "a"), put(2, "b"), ack(2, 5), ack(1, 5)]).is_empty());
         assert!(violations_of(vec![put(1, "a"), put(2, "b"), ack(1, 5), ack(2, 4)]).is_empty());
-        assert!(violations_of(vec![put(1, "a"), ack(1, 5), put(2, "a"), ack_somewhere(2)]).is_empty());
+        assert!(
+            violations_of(vec![put(1, "a"), ack(1, 5), put(2, "a"), ack_somewhere(2)]).is_empty()
+        );
     }
 
     #[test]
@@ -59,7 +70,13 @@ mod tests {
                 "write 2 was proposed after revision 5 had been acknowledged, and was acknowledged at revision {revision}"
             )
         };
-        assert_eq!(violations_of(vec![put(1, "a"), ack(1, 5), put(2, "b"), ack(2, 4)]), [expected(4)]);
-        assert_eq!(violations_of(vec![put(1, "a"), ack(1, 5), put(2, "b"), ack(2, 5)]), [expected(5)]);
+        assert_eq!(
+            violations_of(vec![put(1, "a"), ack(1, 5), put(2, "b"), ack(2, 4)]),
+            [expected(4)]
+        );
+        assert_eq!(
+            violations_of(vec![put(1, "a"), ack(1, 5), put(2, "b"), ack(2, 5)]),
+            [expected(5)]
+        );
     }
 }

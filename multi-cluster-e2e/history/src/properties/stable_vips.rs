@@ -16,7 +16,9 @@ pub fn violations(observations: &Observations) -> Vec<Violation> {
     // By single address: sharing one of the two is a violation as well.
     let mut owners: BTreeMap<std::net::IpAddr, &ServiceId> = BTreeMap::new();
     for received in &observations.received {
-        let WatchedItem::Vip { service, vip } = &received.item else { continue };
+        let WatchedItem::Vip { service, vip } = &received.item else {
+            continue;
+        };
         let watcher = || received.watcher.clone();
         match assigned.get(service) {
             Some(from) if from == vip => continue,
@@ -45,12 +47,17 @@ pub fn violations(observations: &Observations) -> Vec<Violation> {
     }
     for watcher in &observations.watchers {
         for point in &watcher.points {
-            violations.extend(point.unmatched_vips.iter().map(|service| Violation::UnmatchedVip {
-                watcher: watcher.watcher.clone(),
-                service: service.clone(),
-                revision: point.revision,
-                server: point.server.clone(),
-            }));
+            violations.extend(
+                point
+                    .unmatched_vips
+                    .iter()
+                    .map(|service| Violation::UnmatchedVip {
+                        watcher: watcher.watcher.clone(),
+                        service: service.clone(),
+                        revision: point.revision,
+                        server: point.server.clone(),
+                    }),
+            );
         }
     }
     violations
@@ -65,15 +72,22 @@ mod tests {
 
     fn violations_of(mut events: Vec<Event>) -> Vec<String> {
         events.splice(0..0, [connect("east", 1), connect("north", 2)]);
-        violations(&Observations::of(&History { events }).0).iter().map(ToString::to_string).collect()
+        violations(&Observations::of(&History { events }).0)
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     #[test]
     fn equal_vips_are_accepted() {
         assert!(violations_of(correct_history().events).is_empty());
         assert!(
-            violations_of(vec![saw_vip("east", "a", 1), saw_vip("north", "a", 1), saw_vip("north", "b", 2)])
-                .is_empty()
+            violations_of(vec![
+                saw_vip("east", "a", 1),
+                saw_vip("north", "a", 1),
+                saw_vip("north", "b", 2)
+            ])
+            .is_empty()
         );
     }
 
@@ -95,12 +109,22 @@ mod tests {
 
     #[test]
     fn vip_without_export_or_export_without_vip_is_a_violation() {
-        let expected =
-            "watcher east had a VIP or an export of demo/a without the other at revision 4 of server 1";
-        assert_eq!(violations_of(vec![saw("east", 1, "a"), progress("east", 4)]), [expected]);
-        assert_eq!(violations_of(vec![saw_vip("east", "a", 1), progress("east", 4)]), [expected]);
+        let expected = "watcher east had a VIP or an export of demo/a without the other at revision 4 of server 1";
+        assert_eq!(
+            violations_of(vec![saw("east", 1, "a"), progress("east", 4)]),
+            [expected]
+        );
+        assert_eq!(
+            violations_of(vec![saw_vip("east", "a", 1), progress("east", 4)]),
+            [expected]
+        );
         assert!(
-            violations_of(vec![saw_vip("east", "a", 1), saw("east", 1, "a"), progress("east", 4)]).is_empty()
+            violations_of(vec![
+                saw_vip("east", "a", 1),
+                saw("east", 1, "a"),
+                progress("east", 4)
+            ])
+            .is_empty()
         );
     }
 }

@@ -1,5 +1,8 @@
 //! Tests with a running API server.
-#![allow(clippy::indexing_slicing, reason = "a test knows the objects that it made itself")]
+#![allow(
+    clippy::indexing_slicing,
+    reason = "a test knows the objects that it made itself"
+)]
 
 use std::time::Duration;
 
@@ -21,27 +24,62 @@ fn config_map(namespace: &str, name: &str, value: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restart_keeps_objects_and_audit_log_names_users() -> anyhow::Result<()> {
-    let api = ApiServer::start(Options { audit: true, ..Options::default() }.with_user("reader")).await?;
+    let api = ApiServer::start(
+        Options {
+            audit: true,
+            ..Options::default()
+        }
+        .with_user("reader"),
+    )
+    .await?;
     let objects = api.objects().await?;
     objects.apply(config_map("default", "a", "1")).await?;
     let mark = api.audit_mark()?;
     objects.apply(config_map("default", "b", "2")).await?;
     let unprivileged = Objects::new(api.client("reader").await?);
-    assert!(unprivileged.apply(config_map("default", "c", "3")).await.is_err(), "RBAC is off");
+    assert!(
+        unprivileged
+            .apply(config_map("default", "c", "3"))
+            .await
+            .is_err(),
+        "RBAC is off"
+    );
 
     api.stop_api().await?;
     assert!(objects.get(Kind::CONFIG_MAP, "default", "a").await.is_err());
     api.start_api().await?;
-    let found = objects.get(Kind::CONFIG_MAP, "default", "b").await?.unwrap_or_default();
+    let found = objects
+        .get(Kind::CONFIG_MAP, "default", "b")
+        .await?
+        .unwrap_or_default();
     assert_eq!(found["data"]["key"], "2");
 
     let in_default = |event: &AuditEvent| {
-        event.object_ref.as_ref().is_some_and(|o| o.resource == "configmaps" && o.namespace == "default")
+        event
+            .object_ref
+            .as_ref()
+            .is_some_and(|o| o.resource == "configmaps" && o.namespace == "default")
     };
-    let writes: Vec<_> = api.audit_writes(&mark)?.into_iter().filter(in_default).collect();
+    let writes: Vec<_> = api
+        .audit_writes(&mark)?
+        .into_iter()
+        .filter(in_default)
+        .collect();
     let brief: Vec<String> = writes.iter().map(AuditEvent::brief).collect();
-    assert_eq!(brief, ["patch configmaps default/b 201", "patch configmaps default/c 403"]);
-    assert_eq!(writes.iter().map(|w| w.user.username.as_str()).collect::<Vec<_>>(), [ADMIN, "reader"]);
+    assert_eq!(
+        brief,
+        [
+            "patch configmaps default/b 201",
+            "patch configmaps default/c 403"
+        ]
+    );
+    assert_eq!(
+        writes
+            .iter()
+            .map(|w| w.user.username.as_str())
+            .collect::<Vec<_>>(),
+        [ADMIN, "reader"]
+    );
     api.stop().await;
     Ok(())
 }
@@ -51,8 +89,14 @@ async fn frozen_api_server_answers_after_thaw() -> anyhow::Result<()> {
     let api = ApiServer::start(Options::default()).await?;
     let objects = api.objects().await?;
     api.freeze()?;
-    let mut request = tokio::spawn(async move { objects.get(Kind::NAMESPACE, "", "default").await });
-    assert!(tokio::time::timeout(Duration::from_millis(300), &mut request).await.is_err(), "it answered");
+    let mut request =
+        tokio::spawn(async move { objects.get(Kind::NAMESPACE, "", "default").await });
+    assert!(
+        tokio::time::timeout(Duration::from_millis(300), &mut request)
+            .await
+            .is_err(),
+        "it answered"
+    );
     api.thaw()?;
     assert!(request.await??.is_some());
     api.stop().await;
@@ -79,9 +123,13 @@ async fn serves_our_crds_and_deletes_owned_objects() -> anyhow::Result<()> {
     }]);
     objects.apply(owned).await?;
     objects.delete(Kind::SERVICE_IMPORT, "demo", "echo").await?;
-    objects.wait_deleted(Kind::CONFIG_MAP, ("demo", "owned"), TIMEOUT).await?;
+    objects
+        .wait_deleted(Kind::CONFIG_MAP, ("demo", "owned"), TIMEOUT)
+        .await?;
     objects.delete(Kind::NAMESPACE, "", "demo").await?;
-    objects.wait_deleted(Kind::NAMESPACE, ("", "demo"), TIMEOUT).await?;
+    objects
+        .wait_deleted(Kind::NAMESPACE, ("", "demo"), TIMEOUT)
+        .await?;
     api.stop().await;
     Ok(())
 }
@@ -95,7 +143,9 @@ async fn drop_leaves_no_process_or_file() -> anyhow::Result<()> {
     let processes = api.processes();
     drop(api);
     for (name, status) in processes {
-        let Status::Running { pid, started } = status else { anyhow::bail!("{name} did not run") };
+        let Status::Running { pid, started } = status else {
+            anyhow::bail!("{name} did not run")
+        };
         assert!(!is_alive(pid, started), "{name} still runs");
     }
     assert!(!kubeconfig.exists());

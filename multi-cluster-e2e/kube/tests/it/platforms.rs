@@ -1,6 +1,9 @@
 //! `isthmus install --dry-run` on the Nodes, system objects and emulated admission rules in `platforms/`. These are written from
 //! the sources that they name; none was captured at a provider.
-#![allow(clippy::indexing_slicing, reason = "a test knows the objects that it made itself")]
+#![allow(
+    clippy::indexing_slicing,
+    reason = "a test knows the objects that it made itself"
+)]
 
 mod cluster;
 
@@ -25,7 +28,12 @@ const fn passes(
     arguments: &'static str,
     texts: &'static [&'static str],
 ) -> Case {
-    Case { files, arguments, succeeds: true, texts }
+    Case {
+        files,
+        arguments,
+        succeeds: true,
+        texts,
+    }
 }
 
 const fn fails(
@@ -33,7 +41,12 @@ const fn fails(
     arguments: &'static str,
     texts: &'static [&'static str],
 ) -> Case {
-    Case { files, arguments, succeeds: false, texts }
+    Case {
+        files,
+        arguments,
+        succeeds: false,
+        texts,
+    }
 }
 
 #[rustfmt::skip]
@@ -73,8 +86,12 @@ fn mismatch(case: &Case, run: &Run) -> Option<String> {
     let has = |text: &str| run.messages.contains(text) || run.manifests.contains(text);
     let is_wrong = |text: &&&str| text.strip_prefix('!').map_or_else(|| !has(text), has);
     let wrong: Vec<_> = case.texts.iter().filter(is_wrong).collect();
-    (run.succeeded != case.succeeds || !wrong.is_empty())
-        .then(|| format!("{:?} {}: wrong: {wrong:?}\n{}", case.files, case.arguments, run.messages))
+    (run.succeeded != case.succeeds || !wrong.is_empty()).then(|| {
+        format!(
+            "{:?} {}: wrong: {wrong:?}\n{}",
+            case.files, case.arguments, run.messages
+        )
+    })
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,7 +111,11 @@ async fn install_suits_each_platform_and_changes_nothing() -> anyhow::Result<()>
             .iter()
             .filter(|write| !write.user.username.starts_with("system:"))
         {
-            ensure!(write.request_uri.contains("dryRun=All"), "{}", write.brief());
+            ensure!(
+                write.request_uri.contains("dryRun=All"),
+                "{}",
+                write.brief()
+            );
         }
     }
     ensure!(mismatches.is_empty(), "{}", mismatches.join("\n"));
@@ -112,11 +133,20 @@ async fn role_of_the_agent_decides_on_openshift(cluster: &Cluster) -> anyhow::Re
     let run = expect(passes(
         &[],
         ON_OPENSHIFT,
-        &["test: openshift\n", "name: isthmus-capture", "permissions of your groups"],
+        &[
+            "test: openshift\n",
+            "name: isthmus-capture",
+            "permissions of your groups",
+        ],
     ))?;
     let objects: Vec<Value> = serde_saphyr::from_multiple(&run.manifests)?;
-    let is_role = |it: &&Value| it["kind"] == "ClusterRole" && it["metadata"]["name"] == "isthmus-agent";
-    let rules = objects.iter().find(is_role).map(|role| role["rules"].to_string()).unwrap_or_default();
+    let is_role =
+        |it: &&Value| it["kind"] == "ClusterRole" && it["metadata"]["name"] == "isthmus-agent";
+    let rules = objects
+        .iter()
+        .find(is_role)
+        .map(|role| role["rules"].to_string())
+        .unwrap_or_default();
     let rbac = |kind: &str| json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": {"name": "copy"}});
     let (mut role, mut binding) = (rbac("ClusterRole"), rbac("ClusterRoleBinding"));
     binding["roleRef"] =
@@ -127,7 +157,11 @@ async fn role_of_the_agent_decides_on_openshift(cluster: &Cluster) -> anyhow::Re
     for (rules, case) in [
         (
             rules.replace("endpointslices/restricted", "other"),
-            fails(&[], ON_OPENSHIFT, &["as the agent\n", "address is not allowed"]),
+            fails(
+                &[],
+                ON_OPENSHIFT,
+                &["as the agent\n", "address is not allowed"],
+            ),
         ),
         (rules, passes(&[], ON_OPENSHIFT, &["as the agent\n"])),
     ] {

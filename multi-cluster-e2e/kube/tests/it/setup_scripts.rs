@@ -8,12 +8,19 @@ use anyhow::Context;
 use multi_cluster_e2e_kube::binaries::Binaries;
 
 fn script(name: &str) -> Command {
-    Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/setup").join(name))
+    Command::new(
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../../deploy/setup")
+            .join(name),
+    )
 }
 
 fn code_and_output(output: &Output) -> (Option<i32>, String) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code(), text(&output.stdout) + &text(&output.stderr))
+    (
+        output.status.code(),
+        text(&output.stdout) + &text(&output.stderr),
+    )
 }
 
 /// Creates a directory for `PATH` with the programs that the scripts need, but without Go and Docker.
@@ -37,9 +44,13 @@ fn bare_path(dir: &Path) -> anyhow::Result<PathBuf> {
         "sha256sum",
         "sort",
     ] {
-        let found =
-            std::env::split_paths(&path_variable).map(|dir| dir.join(name)).find(|path| path.is_file());
-        symlink(found.with_context(|| format!("{name} is not on PATH"))?, path.join(name))?;
+        let found = std::env::split_paths(&path_variable)
+            .map(|dir| dir.join(name))
+            .find(|path| path.is_file());
+        symlink(
+            found.with_context(|| format!("{name} is not on PATH"))?,
+            path.join(name),
+        )?;
     }
     Ok(path)
 }
@@ -53,7 +64,10 @@ fn missing_go_error_names_version_and_download() -> anyhow::Result<()> {
         .output()?;
     let (code, text) = code_and_output(&output);
     assert_eq!(code, Some(69), "{text}");
-    assert!(text.contains("install Go 1.") && text.contains("https://go.dev/dl"), "{text}");
+    assert!(
+        text.contains("install Go 1.") && text.contains("https://go.dev/dl"),
+        "{text}"
+    );
     Ok(())
 }
 
@@ -62,10 +76,15 @@ fn second_run_reuses_the_build() -> anyhow::Result<()> {
     let built = Binaries::find()?.program("etcd");
     let dir = tempfile::tempdir()?;
     // Without Go the script can only succeed if it builds nothing.
-    let output = script("kubernetes.sh").env("PATH", bare_path(dir.path())?).output()?;
+    let output = script("kubernetes.sh")
+        .env("PATH", bare_path(dir.path())?)
+        .output()?;
     let (code, text) = code_and_output(&output);
     assert_eq!(code, Some(0), "{text}");
-    assert_eq!(Path::new(text.trim()), built.parent().context("no directory")?);
+    assert_eq!(
+        Path::new(text.trim()),
+        built.parent().context("no directory")?
+    );
     Ok(())
 }
 
@@ -73,7 +92,10 @@ fn second_run_reuses_the_build() -> anyhow::Result<()> {
 fn unreachable_engine_error_names_its_address() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let (host, cache) = ("unix:///nowhere/docker.sock", dir.path().join("cache"));
-    let output = script("engine.sh").env("DOCKER_HOST", host).env("ISTHMUS_CACHE", cache).output()?;
+    let output = script("engine.sh")
+        .env("DOCKER_HOST", host)
+        .env("ISTHMUS_CACHE", cache)
+        .output()?;
     let (code, text) = code_and_output(&output);
     assert_eq!(code, Some(69), "{text}");
     assert!(text.contains(host), "{text}");
@@ -83,7 +105,10 @@ fn unreachable_engine_error_names_its_address() -> anyhow::Result<()> {
 #[test]
 fn stopping_an_engine_that_does_not_run_succeeds() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
-    let output = script("engine.sh").arg("--stop").env("ISTHMUS_CACHE", dir.path()).output()?;
+    let output = script("engine.sh")
+        .arg("--stop")
+        .env("ISTHMUS_CACHE", dir.path())
+        .output()?;
     assert_eq!(code_and_output(&output), (Some(0), String::new()));
     Ok(())
 }

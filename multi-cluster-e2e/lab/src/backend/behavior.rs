@@ -38,9 +38,16 @@ impl Behavior {
     pub(super) fn apply(self, router: Router) -> anyhow::Result<Router> {
         // The image has no CA certificates.
         let client = Client::builder().no_proxy().tls_certs_only([]).build()?;
-        let workers = self.workers.zip(self.service_time_ms).map(|(count, millis)| {
-            Arc::new(Workers::new(count, Duration::from_millis(millis.get().into()), Instant::now()))
-        });
+        let workers = self
+            .workers
+            .zip(self.service_time_ms)
+            .map(|(count, millis)| {
+                Arc::new(Workers::new(
+                    count,
+                    Duration::from_millis(millis.get().into()),
+                    Instant::now(),
+                ))
+            });
         Ok(router.layer(from_fn_with_state((self, client, workers), handle)))
     }
 }
@@ -60,12 +67,16 @@ async fn handle(
         tokio::time::sleep_until(end).await;
     }
     if let Some(url) = behavior.upstream {
-        let headers = request
-            .headers()
-            .iter()
-            .filter(|(name, _)| TRACE_HEADERS.iter().any(|prefix| name.as_str().starts_with(prefix)));
-        let upstream = headers.fold(client.get(url), |upstream, (name, value)| upstream.header(name, value));
-        if let Err(error) = async { upstream.send().await?.error_for_status()?.bytes().await }.await {
+        let headers = request.headers().iter().filter(|(name, _)| {
+            TRACE_HEADERS
+                .iter()
+                .any(|prefix| name.as_str().starts_with(prefix))
+        });
+        let upstream = headers.fold(client.get(url), |upstream, (name, value)| {
+            upstream.header(name, value)
+        });
+        if let Err(error) = async { upstream.send().await?.error_for_status()?.bytes().await }.await
+        {
             return (StatusCode::BAD_GATEWAY, error.to_string()).into_response();
         }
     }

@@ -20,7 +20,10 @@ pub(super) struct Workers {
 
 impl Workers {
     pub(super) fn new(count: NonZeroU16, service_time: Duration, now: Instant) -> Self {
-        Self { service_time, idle_at: Mutex::new(vec![now; count.get().into()].into()) }
+        Self {
+            service_time,
+            idle_at: Mutex::new(vec![now; count.get().into()].into()),
+        }
     }
 
     /// Schedules a request, and returns when it ends. `None` if the queue is full.
@@ -45,9 +48,15 @@ mod tests {
     fn workers_queue_half_a_second_of_requests_and_reject_the_rest() {
         let start = Instant::now();
         let workers = Workers::new(2.try_into().unwrap(), Duration::from_millis(200), start);
-        let admit =
-            |at| workers.admit(start + Duration::from_millis(at)).map(|end| (end - start).as_millis());
+        let admit = |at| {
+            workers
+                .admit(start + Duration::from_millis(at))
+                .map(|end| (end - start).as_millis())
+        };
         assert_eq!([0; 6].map(admit), [200, 200, 400, 400, 600, 600].map(Some));
-        assert_eq!([0, 99, 100, 5_000].map(admit), [None, None, Some(800), Some(5_200)]);
+        assert_eq!(
+            [0, 99, 100, 5_000].map(admit),
+            [None, None, Some(800), Some(5_200)]
+        );
     }
 }

@@ -71,7 +71,11 @@ impl CheckContext {
     /// Sends a request from `east` and returns the cluster that answered.
     pub(super) async fn answered_by(&self, service: &str) -> anyhow::Result<String> {
         let answer = self.call(service).await?.backend()?;
-        ensure!(answer.service == service, "a request for {service} was answered by {}", answer.service);
+        ensure!(
+            answer.service == service,
+            "a request for {service} was answered by {}",
+            answer.service
+        );
         Ok(answer.cluster)
     }
 
@@ -91,13 +95,26 @@ impl CheckContext {
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
-        anyhow::bail!("{cluster} answered none of {calls} requests within {} ms", CHANGE_TIMEOUT.as_millis())
+        anyhow::bail!(
+            "{cluster} answered none of {calls} requests within {} ms",
+            CHANGE_TIMEOUT.as_millis()
+        )
     }
 
     /// Sends requests until one succeeds, and returns how long that took.
-    pub(super) async fn wait_callable(&self, service: &str, timeout: Duration) -> anyhow::Result<Duration> {
+    pub(super) async fn wait_callable(
+        &self,
+        service: &str,
+        timeout: Duration,
+    ) -> anyhow::Result<Duration> {
         let poll = || async { Ok(Condition::from_result(self.answered_by(service).await)) };
-        Ok(wait_until(&format!("{service} to answer requests from {EAST}"), timeout, poll).await?.1)
+        Ok(wait_until(
+            &format!("{service} to answer requests from {EAST}"),
+            timeout,
+            poll,
+        )
+        .await?
+        .1)
     }
 
     /// Waits until `east` gets NXDOMAIN for a service, and returns how long that took.
@@ -105,9 +122,19 @@ impl CheckContext {
         let name = host(service);
         let poll = || async {
             let answer = self.lab.dig(EAST, &name, "A").await?;
-            Ok(if answer.is_nxdomain() { Condition::Met(()) } else { Condition::NotMet(answer.brief()) })
+            Ok(if answer.is_nxdomain() {
+                Condition::Met(())
+            } else {
+                Condition::NotMet(answer.brief())
+            })
         };
-        Ok(wait_until(&format!("{name} to return NXDOMAIN in {EAST}"), CHANGE_TIMEOUT, poll).await?.1)
+        Ok(wait_until(
+            &format!("{name} to return NXDOMAIN in {EAST}"),
+            CHANGE_TIMEOUT,
+            poll,
+        )
+        .await?
+        .1)
     }
 
     /// Loads the CA of a cluster with its private key, which only the cluster's owner has.
@@ -141,13 +168,18 @@ impl CheckContext {
         client: &MtlsClient,
         service: &str,
     ) -> anyhow::Result<CallOutcome> {
-        client.call(self.lab.cluster(WEST)?.gateway, &sni(service)).await
+        client
+            .call(self.lab.cluster(WEST)?.gateway, &sni(service))
+            .await
     }
 
     /// The number of connections that the gateway of `west` has refused.
     pub(super) async fn refusals_by_west(&self) -> anyhow::Result<f64> {
         let gateway = self.lab.cluster(WEST)?.gateway_http;
-        self.lab.observer().metric(gateway, "isthmus_gateway_refused_total", "").await
+        self.lab
+            .observer()
+            .metric(gateway, "isthmus_gateway_refused_total", "")
+            .await
     }
 }
 
@@ -156,5 +188,10 @@ impl CheckContext {
 /// has 70 to 72 bytes.
 pub(super) fn visible_refusal(outcome: &CallOutcome) -> impl PartialEq + std::fmt::Debug + use<> {
     let kinds: Vec<u8> = outcome.records.iter().map(|(kind, _)| *kind).collect();
-    (outcome.server.clone(), outcome.answer.clone(), kinds, outcome.records.last().map(|(_, length)| *length))
+    (
+        outcome.server.clone(),
+        outcome.answer.clone(),
+        kinds,
+        outcome.records.last().map(|(_, length)| *length),
+    )
 }

@@ -19,15 +19,29 @@ impl StepResult {
     /// The result of a step that returned `outcome`.
     pub(crate) fn new(step: &'static str, outcome: anyhow::Result<String>) -> Self {
         match outcome {
-            Ok(observed) => Self { step, ok: true, observed },
-            Err(error) => Self { step, ok: false, observed: format!("{error:#}") },
+            Ok(observed) => Self {
+                step,
+                ok: true,
+                observed,
+            },
+            Err(error) => Self {
+                step,
+                ok: false,
+                observed: format!("{error:#}"),
+            },
         }
     }
 }
 
 impl fmt::Display for StepResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {:<17} {}", if self.ok { "ok  " } else { "FAIL" }, self.step, self.observed)
+        write!(
+            f,
+            "{} {:<17} {}",
+            if self.ok { "ok  " } else { "FAIL" },
+            self.step,
+            self.observed
+        )
     }
 }
 
@@ -39,6 +53,9 @@ mod tests {
     fn json_has_step_ok_and_observed() {
         let result = StepResult::new("dns", Err(anyhow::anyhow!("inner").context("outer")));
         let json = serde_json::to_string(&result).unwrap();
-        assert_eq!(json, r#"{"step":"dns","ok":false,"observed":"outer: inner"}"#);
+        assert_eq!(
+            json,
+            r#"{"step":"dns","ok":false,"observed":"outer: inner"}"#
+        );
     }
 }

@@ -20,7 +20,10 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Sends one request to a sample backend on a new connection.
 pub async fn call(dial: SocketAddr, host: &str) -> anyhow::Result<BackendResponse> {
     let connected = tokio::time::timeout(CALL_TIMEOUT, Connection::open(dial)).await;
-    let body = connected.context("the connection timed out")??.get(host, CALL_TIMEOUT).await?;
+    let body = connected
+        .context("the connection timed out")??
+        .get(host, CALL_TIMEOUT)
+        .await?;
     Ok(serde_json::from_slice(&body)?)
 }
 
@@ -40,10 +43,15 @@ impl Drop for Connection {
 impl Connection {
     /// Connects to `to`.
     pub async fn open(to: SocketAddr) -> anyhow::Result<Self> {
-        let stream = TcpStream::connect(to).await.with_context(|| format!("cannot connect to {to}"))?;
+        let stream = TcpStream::connect(to)
+            .await
+            .with_context(|| format!("cannot connect to {to}"))?;
         stream.set_nodelay(true)?;
         let (sender, connection) = handshake(TokioIo::new(stream)).await?;
-        Ok(Self { sender, driver: tokio::spawn(connection) })
+        Ok(Self {
+            sender,
+            driver: tokio::spawn(connection),
+        })
     }
 
     /// Sends a GET request and returns the response body. A status other than 200, or no response within `timeout`,
@@ -60,7 +68,9 @@ impl Connection {
             }
             Ok(body)
         };
-        tokio::time::timeout(timeout, response).await.context("the request timed out")?
+        tokio::time::timeout(timeout, response)
+            .await
+            .context("the request timed out")?
     }
 
     /// Completes when the connection has ended. Drop the connection afterwards.

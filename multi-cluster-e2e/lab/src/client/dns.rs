@@ -50,7 +50,10 @@ impl DnsAnswer {
 
     /// The addresses of all A and AAAA records.
     pub fn addresses(&self) -> Vec<IpAddr> {
-        self.records.iter().filter_map(|record| record.address).collect()
+        self.records
+            .iter()
+            .filter_map(|record| record.address)
+            .collect()
     }
 
     /// One line for messages: the data of the records, or the response code if there are none.
@@ -58,7 +61,11 @@ impl DnsAnswer {
         if self.records.is_empty() {
             return format!("{} without records", self.status);
         }
-        self.records.iter().map(|r| r.data.as_str()).collect::<Vec<_>>().join(", ")
+        self.records
+            .iter()
+            .map(|r| r.data.as_str())
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 }
 
@@ -78,7 +85,8 @@ pub async fn query(server: SocketAddr, name: &str, kind: &str) -> anyhow::Result
     let started = Instant::now();
     for _ in 0..ATTEMPTS {
         let Ok(answer) =
-            tokio::time::timeout(ATTEMPT_TIMEOUT, over_udp(server, &bytes, query.metadata.id)).await
+            tokio::time::timeout(ATTEMPT_TIMEOUT, over_udp(server, &bytes, query.metadata.id))
+                .await
         else {
             continue;
         };
@@ -99,8 +107,10 @@ async fn over_udp(server: SocketAddr, query: &[u8], id: u16) -> anyhow::Result<M
     socket.send(query).await?;
     let mut buffer = vec![0; 4096];
     loop {
-        let length =
-            socket.recv(&mut buffer).await.with_context(|| format!("no DNS server listens on {server}"))?;
+        let length = socket
+            .recv(&mut buffer)
+            .await
+            .with_context(|| format!("no DNS server listens on {server}"))?;
         let answer = Message::from_vec(buffer.get(..length).unwrap_or_default())
             .context("the answer is not a DNS message")?;
         // Skips answers to earlier attempts.
@@ -116,7 +126,10 @@ async fn over_tcp(server: SocketAddr, query: &[u8]) -> anyhow::Result<Message> {
     stream.write_all(query).await?;
     let mut answer = vec![0; usize::from(stream.read_u16().await?)];
     stream.read_exact(&mut answer).await?;
-    ensure!(answer.len() > 2 && answer.get(..2) == query.get(..2), "the answer belongs to another query");
+    ensure!(
+        answer.len() > 2 && answer.get(..2) == query.get(..2),
+        "the answer belongs to another query"
+    );
     Message::from_vec(&answer).context("the answer is not a DNS message")
 }
 

@@ -33,7 +33,12 @@ impl HttpResponse {
     /// Parses the response of a sample backend. An error if the status is not 200.
     pub fn backend(&self) -> anyhow::Result<BackendResponse> {
         if self.status != 200 {
-            bail!("HTTP {} from {}: {}", self.status, self.dialed, self.body.trim());
+            bail!(
+                "HTTP {} from {}: {}",
+                self.status,
+                self.dialed,
+                self.body.trim()
+            );
         }
         serde_json::from_str(&self.body)
             .with_context(|| format!("the response is not from a sample backend: {}", self.body))
@@ -44,11 +49,20 @@ impl HttpResponse {
 pub async fn get(cluster: &LabCluster, url: &str) -> anyhow::Result<HttpResponse> {
     let started = Instant::now();
     let url = parse(url)?;
-    let host = url.host_str().context("the URL contains no host")?.to_owned();
-    let port = url.port_or_known_default().context("the URL contains no port")?;
+    let host = url
+        .host_str()
+        .context("the URL contains no host")?
+        .to_owned();
+    let port = url
+        .port_or_known_default()
+        .context("the URL contains no port")?;
     let answer = dns::query(cluster.dns, &host, "A").await?;
     let Some(ip) = answer.addresses().first().copied() else {
-        bail!("cluster {} cannot resolve {host}: {}", cluster.id, answer.brief());
+        bail!(
+            "cluster {} cannot resolve {host}: {}",
+            cluster.id,
+            answer.brief()
+        );
     };
     send(url, &host, SocketAddr::new(ip, port), None, started).await
 }
@@ -57,10 +71,16 @@ pub async fn get(cluster: &LabCluster, url: &str) -> anyhow::Result<HttpResponse
 pub async fn get_through_envoy(cluster: &LabCluster, url: &str) -> anyhow::Result<HttpResponse> {
     let started = Instant::now();
     let Some(envoy) = &cluster.envoy else {
-        bail!("cluster {} has no Envoy: start the lab with --envoy", cluster.id);
+        bail!(
+            "cluster {} has no Envoy: start the lab with --envoy",
+            cluster.id
+        );
     };
     let mut url = parse(url)?;
-    let host = url.host_str().context("the URL contains no host")?.to_owned();
+    let host = url
+        .host_str()
+        .context("the URL contains no host")?
+        .to_owned();
     let authority = match url.port() {
         Some(port) => format!("{host}:{port}"),
         None => host.clone(),
@@ -92,15 +112,30 @@ async fn send(
     if let Some(authority) = authority {
         request = request.header("host", authority);
     }
-    let response = request.send().await.with_context(|| format!("the request for {url} to {dial} failed"))?;
+    let response = request
+        .send()
+        .await
+        .with_context(|| format!("the request for {url} to {dial} failed"))?;
     let status = response.status().as_u16();
-    let text = |value: &reqwest::header::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
-    let headers = response.headers().iter().map(|(name, value)| (name.to_string(), text(value))).collect();
+    let text = |value: &reqwest::header::HeaderValue| {
+        String::from_utf8_lossy(value.as_bytes()).into_owned()
+    };
+    let headers = response
+        .headers()
+        .iter()
+        .map(|(name, value)| (name.to_string(), text(value)))
+        .collect();
     let body = response
         .text()
         .await
         .with_context(|| format!("the response for {url} from {dial} was interrupted"))?;
-    Ok(HttpResponse { dialed: dial, status, headers, body, micros: started.elapsed().as_micros() })
+    Ok(HttpResponse {
+        dialed: dial,
+        status,
+        headers,
+        body,
+        micros: started.elapsed().as_micros(),
+    })
 }
 
 fn parse(url: &str) -> anyhow::Result<reqwest::Url> {

@@ -66,18 +66,33 @@ impl RequestJournal {
         let pause = Duration::from_secs(1) * spec.clients / spec.rate.max(1);
         for number in 0..spec.clients {
             let mut connection = Connection::open(spec.dial).await?;
-            connection.get(&spec.host, spec.timeout).await.context("the first request failed")?;
-            let client = Client { spec: spec.clone(), number, connection: Some(connection), used: 1 };
+            connection
+                .get(&spec.host, spec.timeout)
+                .await
+                .context("the first request failed")?;
+            let client = Client {
+                spec: spec.clone(),
+                number,
+                connection: Some(connection),
+                used: 1,
+            };
             // Spreads the requests of all clients evenly.
             let first = pause * number / spec.clients;
             clients.spawn(client.run(first, pause, Arc::clone(&entries), stop.clone()));
         }
-        Ok(Self { entries, stop, clients })
+        Ok(Self {
+            entries,
+            stop,
+            clients,
+        })
     }
 
     /// The number of finished requests.
     pub fn len(&self) -> usize {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.entries
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .len()
     }
 
     /// Whether no request has finished.
@@ -128,7 +143,10 @@ impl Client {
                 _ = ticks.tick() => {}
             }
             let entry = self.request().await;
-            entries.lock().unwrap_or_else(PoisonError::into_inner).push(entry);
+            entries
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(entry);
         }
     }
 
@@ -158,9 +176,16 @@ impl Client {
     }
 
     async fn attempt(&mut self) -> anyhow::Result<String> {
-        let used_up = self.spec.requests_per_connection.is_some_and(|limit| self.used >= limit);
+        let used_up = self
+            .spec
+            .requests_per_connection
+            .is_some_and(|limit| self.used >= limit);
         // A connection that closed between two requests is replaced, and does not count as a failure.
-        let open = match self.connection.take().filter(|connection| !used_up && !connection.is_closed()) {
+        let open = match self
+            .connection
+            .take()
+            .filter(|connection| !used_up && !connection.is_closed())
+        {
             Some(open) => open,
             None => {
                 self.used = 0;
@@ -168,7 +193,11 @@ impl Client {
             }
         };
         self.used += 1;
-        let body = self.connection.insert(open).get(&self.spec.host, self.spec.timeout).await?;
+        let body = self
+            .connection
+            .insert(open)
+            .get(&self.spec.host, self.spec.timeout)
+            .await?;
         Ok(serde_json::from_slice::<BackendResponse>(&body)?.cluster)
     }
 }

@@ -54,23 +54,39 @@ pub struct Load {
 impl Load {
     /// Opens all connections, checks each with one request, and starts the load.
     pub async fn start(spec: LoadSpec) -> anyhow::Result<Self> {
-        let (result, stop) = (Arc::new(Mutex::new(LoadResult::default())), CancellationToken::new());
+        let (result, stop) = (
+            Arc::new(Mutex::new(LoadResult::default())),
+            CancellationToken::new(),
+        );
         let mut clients = JoinSet::new();
         let pause = Duration::from_secs(1) * spec.connections / spec.rate.max(1);
         for number in 0..spec.connections {
             let mut connection = connect(&spec).await.context("the first request failed")?;
-            get(&mut connection, &spec).await.context("the first request failed")?;
-            let client = Client { spec: spec.clone(), result: Arc::clone(&result), pause };
+            get(&mut connection, &spec)
+                .await
+                .context("the first request failed")?;
+            let client = Client {
+                spec: spec.clone(),
+                result: Arc::clone(&result),
+                pause,
+            };
             // Spreads the requests of all connections evenly.
             let first = pause * number / spec.connections;
             clients.spawn(client.run(connection, first, stop.clone()));
         }
-        Ok(Self { result, stop, clients })
+        Ok(Self {
+            result,
+            stop,
+            clients,
+        })
     }
 
     /// The counts so far.
     pub fn result(&self) -> LoadResult {
-        self.result.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.result
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Waits for the open requests, stops the load and returns its counts.

@@ -76,14 +76,19 @@ impl MtlsClient {
     /// Creates a client with a gateway certificate from a cluster's agent, and the trust bundles of that cluster.
     pub async fn as_gateway(agent_socket: &Path) -> anyhow::Result<Self> {
         let channel = federation_kit::grpc::connect_unix(agent_socket);
-        let mut agent =
-            GatewayControlClient::new(channel).max_decoding_message_size(agent_api::MAX_LOCAL_MESSAGE_BYTES);
+        let mut agent = GatewayControlClient::new(channel)
+            .max_decoding_message_size(agent_api::MAX_LOCAL_MESSAGE_BYTES);
         let key = PrivateKey::generate()?;
         let issued = agent
             .issue(IssueRequest { csr: key.csr()?.0 })
             .await
             .context("the agent did not issue a certificate")?;
-        let chain = issued.into_inner().chain.into_iter().map(CertificateDer::from).collect();
+        let chain = issued
+            .into_inner()
+            .chain
+            .into_iter()
+            .map(CertificateDer::from)
+            .collect();
         let identity = Identity::new(chain, &key)?;
         let watch = WatchRequest {
             gateway: "isthmus-lab".to_owned(),
@@ -98,34 +103,52 @@ impl MtlsClient {
             .await
             .context("the agent did not accept the configuration watch")?
             .into_inner();
-        let config = configs.message().await?.context("the agent ended the configuration watch")?;
+        let config = configs
+            .message()
+            .await?
+            .context("the agent ended the configuration watch")?;
         let config = GatewayConfig::try_from(config)?;
         let (bundles, _) = BundleSet::from_bundles(config.trust.bundles.values());
-        Ok(Self { identity: Some(SharedIdentity::new(identity)), bundles: SharedBundles::new(bundles) })
+        Ok(Self {
+            identity: Some(SharedIdentity::new(identity)),
+            bundles: SharedBundles::new(bundles),
+        })
     }
 
     /// Copies the client without its certificate.
     #[must_use]
     pub fn without_certificate(&self) -> Self {
-        Self { identity: None, bundles: self.bundles.clone() }
+        Self {
+            identity: None,
+            bundles: self.bundles.clone(),
+        }
     }
 
     /// Copies the client with another certificate.
     #[must_use]
     pub fn with_identity(&self, identity: Identity) -> Self {
-        Self { identity: Some(SharedIdentity::new(identity)), bundles: self.bundles.clone() }
+        Self {
+            identity: Some(SharedIdentity::new(identity)),
+            bundles: self.bundles.clone(),
+        }
     }
 
     /// The SPIFFE ID in its certificate.
     pub fn id(&self) -> Option<SpiffeId> {
-        self.identity.as_ref()?.get().map(|identity| identity.id().clone())
+        self.identity
+            .as_ref()?
+            .get()
+            .map(|identity| identity.id().clone())
     }
 
     /// Sends an HTTP request to `gateway`, for the service that `sni` names.
     pub async fn call(&self, gateway: SocketAddr, sni: &str) -> anyhow::Result<CallOutcome> {
         let config = client_config(ClientTls {
             identity: self.identity.clone(),
-            server: ServerAuth::Bundles { bundles: self.bundles.clone(), authorize: Arc::new(AllowAll) },
+            server: ServerAuth::Bundles {
+                bundles: self.bundles.clone(),
+                authorize: Arc::new(AllowAll),
+            },
             alpn: vec![b"istio".to_vec()],
         })?;
         call_with(config, gateway, sni).await
@@ -134,7 +157,9 @@ impl MtlsClient {
 
 /// The SNI with which a gateway forwards a connection to `port`, such as `demo/echo:8080`, in `cluster`.
 pub fn forwarded_sni(cluster: &ClusterId, port: &str) -> anyhow::Result<String> {
-    Ok(port.parse::<ServicePortId>()?.subset_sni(&ClusterTag::prepend(Some(ClusterTag::of(cluster)), "")))
+    Ok(port
+        .parse::<ServicePortId>()?
+        .subset_sni(&ClusterTag::prepend(Some(ClusterTag::of(cluster)), "")))
 }
 
 /// Sends an HTTP request with any TLS configuration, also an invalid one.
@@ -151,13 +176,22 @@ pub async fn call_with(
     // Without TCP_NODELAY, the peer's delayed acknowledgements would add to the measured time.
     tcp.set_nodelay(true)?;
     let received = Arc::new(Mutex::new(Vec::new()));
-    let tap = Tap { inner: tcp, received: Arc::clone(&received) };
+    let tap = Tap {
+        inner: tcp,
+        received: Arc::clone(&received),
+    };
     let exchange = exchange(TlsConnector::from(config), name, tap);
-    let (handshake, answer) =
-        tokio::time::timeout(CALL_TIMEOUT, exchange).await.context("the gateway did not answer in time")?;
+    let (handshake, answer) = tokio::time::timeout(CALL_TIMEOUT, exchange)
+        .await
+        .context("the gateway did not answer in time")?;
     let records = records(&received.lock().unwrap_or_else(PoisonError::into_inner));
     let Handshake { server, resumed } = handshake;
-    Ok(CallOutcome { server, resumed, answer, records })
+    Ok(CallOutcome {
+        server,
+        resumed,
+        answer,
+        records,
+    })
 }
 
 /// The result of a TLS handshake.
@@ -178,12 +212,17 @@ async fn exchange(
     };
     let session = stream.get_ref().1;
     let server = Handshake {
-        server: session.peer_certificates().and_then(|chain| peer_id(chain).ok()),
+        server: session
+            .peer_certificates()
+            .and_then(|chain| peer_id(chain).ok()),
         resumed: session.handshake_kind() == Some(HandshakeKind::Resumed),
     };
     // In TLS 1.3 the client's handshake completes before the server has verified its certificate, so a rejection
     // arrives when the response is read.
-    if let Err(error) = stream.write_all(b"GET / HTTP/1.1\r\nhost: lab\r\nconnection: close\r\n\r\n").await {
+    if let Err(error) = stream
+        .write_all(b"GET / HTTP/1.1\r\nhost: lab\r\nconnection: close\r\n\r\n")
+        .await
+    {
         return (server, Err(refusal(&error)));
     }
     let mut answer = Vec::new();
@@ -197,7 +236,10 @@ async fn exchange(
 }
 
 fn refusal(error: &std::io::Error) -> Refusal {
-    match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+    match error
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref::<rustls::Error>())
+    {
         Some(rustls::Error::AlertReceived(alert)) => Refusal::Alert(format!("{alert:?}")),
         Some(other) => Refusal::Other(other.to_string()),
         None if error.kind() == std::io::ErrorKind::UnexpectedEof => Refusal::Closed,

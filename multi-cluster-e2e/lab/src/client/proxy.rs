@@ -42,17 +42,31 @@ impl Proxy {
     pub const ALL: [Self; 2] = [Self::Gateway, Self::Envoy];
 
     /// Waits until `service` responds to a client in cluster `from` through this proxy.
-    pub async fn client(self, lab: &Lab, from: &str, service: &str) -> anyhow::Result<ServiceClient> {
+    pub async fn client(
+        self,
+        lab: &Lab,
+        from: &str,
+        service: &str,
+    ) -> anyhow::Result<ServiceClient> {
         let name = format!("{service}.{NAMESPACE}.svc.clusterset.local");
         let envoy = &lab.cluster(from)?.envoy;
         let attempt = || async {
-            let vip = lab.dig(from, &name, "A").await?.addresses().first().copied();
+            let vip = lab
+                .dig(from, &name, "A")
+                .await?
+                .addresses()
+                .first()
+                .copied();
             let vip = vip.context("the service has no address")?;
             let dial = match self {
                 Self::Gateway => (vip, SERVICE_PORT).into(),
                 Self::Envoy => envoy.as_ref().context("the lab has no Envoys")?.outbound,
             };
-            let client = ServiceClient { proxy: self, dial, host: format!("{name}:{SERVICE_PORT}") };
+            let client = ServiceClient {
+                proxy: self,
+                dial,
+                host: format!("{name}:{SERVICE_PORT}"),
+            };
             client.call().await.map(|_| client)
         };
         let what = format!("{service} to respond to {from} through the {self}");
@@ -78,6 +92,10 @@ impl ServiceClient {
 
     /// Starts an open loop of `rate` requests per second. An error if `rate` is 0.
     pub fn start_load(&self, rate: u32) -> anyhow::Result<RequestJournal> {
-        Ok(RequestJournal::start_open_loop(self.dial, self.host.clone(), rate.try_into()?))
+        Ok(RequestJournal::start_open_loop(
+            self.dial,
+            self.host.clone(),
+            rate.try_into()?,
+        ))
     }
 }

@@ -22,10 +22,26 @@ pub(crate) struct Backend {
 /// Serves until SIGTERM.
 pub(crate) async fn run(backend: Backend) -> anyhow::Result<ExitCode> {
     let shutdown = federation_kit::signal::shutdown()?;
-    let Backend { listen, cluster, service, pod, behavior } = backend;
+    let Backend {
+        listen,
+        cluster,
+        service,
+        pod,
+        behavior,
+    } = backend;
     let stop = async {
         shutdown.await;
     };
-    serve(listen, Pod { cluster, service, pod }, behavior, stop).await?;
+    serve(
+        listen,
+        Pod {
+            cluster,
+            service,
+            pod,
+        },
+        behavior,
+        stop,
+    )
+    .await?;
     Ok(ExitCode::SUCCESS)
 }

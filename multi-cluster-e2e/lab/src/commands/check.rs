@@ -23,7 +23,10 @@ pub(crate) struct Check {
 /// Runs the steps. Exit code 1 after the first one that fails.
 pub(crate) async fn run(check: &Check) -> anyhow::Result<ExitCode> {
     let shutdown = federation_kit::signal::shutdown()?;
-    let options = CheckOptions { require_envoy: check.require_envoy, trust: check.trust };
+    let options = CheckOptions {
+        require_envoy: check.require_envoy,
+        trust: check.trust,
+    };
     let passed = tokio::select! {
         passed = check::run(&options, &progress, |result| check.output.print_step(result)) => passed?,
         _ = shutdown => {

@@ -15,7 +15,12 @@ pub(crate) struct Completions {
 /// Runs the command.
 pub(crate) fn run(completions: &Completions) -> anyhow::Result<ExitCode> {
     let mut script = Vec::new();
-    clap_complete::generate(completions.shell, &mut Arguments::command(), "isthmus-lab", &mut script);
+    clap_complete::generate(
+        completions.shell,
+        &mut Arguments::command(),
+        "isthmus-lab",
+        &mut script,
+    );
     print(String::from_utf8_lossy(&script).trim_end())?;
     Ok(ExitCode::SUCCESS)
 }

@@ -36,9 +36,16 @@ pub(crate) async fn run(curl: &Curl) -> anyhow::Result<ExitCode> {
         Output::Json => print(&serde_json::to_string(&response)?)?,
         Output::Table => {
             let (whole, tenths) = (response.micros / 1000, response.micros % 1000 / 100);
-            progress(&format!("HTTP {} from {} in {whole}.{tenths} ms", response.status, response.dialed));
+            progress(&format!(
+                "HTTP {} from {} in {whole}.{tenths} ms",
+                response.status, response.dialed
+            ));
             print(&response.body)?;
         }
     }
-    Ok(if (200..300).contains(&response.status) { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    Ok(if (200..300).contains(&response.status) {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::from(1)
+    })
 }

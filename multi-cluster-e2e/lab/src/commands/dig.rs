@@ -34,10 +34,18 @@ pub(crate) async fn run(dig: &Dig) -> anyhow::Result<ExitCode> {
         Output::Table => {
             let mut text = format!(";; {} from {server} in {} us", answer.status, answer.micros);
             for record in &answer.records {
-                write!(text, "\n{}\t{}\tIN\t{}\t{}", record.name, record.ttl, record.kind, record.data)?;
+                write!(
+                    text,
+                    "\n{}\t{}\tIN\t{}\t{}",
+                    record.name, record.ttl, record.kind, record.data
+                )?;
             }
             print(&text)?;
         }
     }
-    Ok(if answer.status == "NOERROR" { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    Ok(if answer.status == "NOERROR" {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::from(1)
+    })
 }

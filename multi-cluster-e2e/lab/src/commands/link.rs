@@ -46,7 +46,12 @@ pub(crate) struct Link {
     #[arg(long, value_name = "TIME", value_parser = delay, conflicts_with = "whole", requires = "one")]
     jitter: Option<Duration>,
     /// Set the packet loss, such as 5%.
-    #[arg(long, value_name = "PERCENT", conflicts_with = "whole", requires = "one")]
+    #[arg(
+        long,
+        value_name = "PERCENT",
+        conflicts_with = "whole",
+        requires = "one"
+    )]
     loss: Option<Loss>,
     /// Set the bandwidth, such as 20mbit: of the link with real packets, of each connection with proxies.
     #[arg(long, value_name = "RATE", conflicts_with = "whole", requires = "one")]
@@ -63,19 +68,26 @@ pub(crate) struct Link {
 
 impl Link {
     fn request(&self) -> Request {
-        let (Some(one), Some(other)) = (&self.one, &self.other) else { return Request::Links };
+        let (Some(one), Some(other)) = (&self.one, &self.other) else {
+            return Request::Links;
+        };
         let between = [one.clone(), other.clone()];
         match self.kill {
             Some(port) => Request::KillConnection { between, port },
             None if self.connections => Request::Connections { between },
-            None => Request::Link { between, change: self.change() },
+            None => Request::Link {
+                between,
+                change: self.change(),
+            },
         }
     }
 
     fn change(&self) -> LinkChange {
         match self {
             Self { down: true, .. } => LinkChange::Status(LinkStatus::Down),
-            Self { cut_one_way: true, .. } => LinkChange::CutOneWay,
+            Self {
+                cut_one_way: true, ..
+            } => LinkChange::CutOneWay,
             Self { drop_syn: true, .. } => LinkChange::Status(LinkStatus::DropSyn),
             Self { reset: true, .. } => LinkChange::Status(LinkStatus::Reset),
             Self { heal: true, .. } => LinkChange::Heal,
@@ -98,7 +110,9 @@ pub(crate) async fn run(link: &Link) -> anyhow::Result<ExitCode> {
     };
     let text = match (link.output, request) {
         (Output::Json, _) => json,
-        (Output::Table, Request::Links | Request::Link { .. }) => link_table(serde_json::from_str(&json)?),
+        (Output::Table, Request::Links | Request::Link { .. }) => {
+            link_table(serde_json::from_str(&json)?)
+        }
         (Output::Table, _) => connection_table(serde_json::from_str(&json)?),
     };
     print(text.trim_end())?;
@@ -106,16 +120,35 @@ pub(crate) async fn run(link: &Link) -> anyhow::Result<ExitCode> {
 }
 
 fn connection_table(flows: Vec<FlowState>) -> String {
-    let mut out = format!("{:<12}  {:<5}  {:<12}  {:<5}  {}\n", "FROM", "PORT", "TO", "PORT", "BYTES");
-    for FlowState { from, from_port, to, to_port, bytes } in flows {
+    let mut out = format!(
+        "{:<12}  {:<5}  {:<12}  {:<5}  {}\n",
+        "FROM", "PORT", "TO", "PORT", "BYTES"
+    );
+    for FlowState {
+        from,
+        from_port,
+        to,
+        to_port,
+        bytes,
+    } in flows
+    {
         out += &format!("{from:<12}  {from_port:<5}  {to:<12}  {to_port:<5}  {bytes}\n");
     }
     out
 }
 
 fn link_table(links: Vec<LinkState>) -> String {
-    let mut out = format!("{:<24}  {:<5}  {}\n", "LINK", "STATE", "ROUND TRIP, +JITTER, LOSS, BANDWIDTH");
-    for LinkState { between, status, quality, cut_from } in links {
+    let mut out = format!(
+        "{:<24}  {:<5}  {}\n",
+        "LINK", "STATE", "ROUND TRIP, +JITTER, LOSS, BANDWIDTH"
+    );
+    for LinkState {
+        between,
+        status,
+        quality,
+        cut_from,
+    } in links
+    {
         let status = match status {
             LinkStatus::Up if !cut_from.is_empty() => "cut",
             LinkStatus::Up => "up",
@@ -123,7 +156,10 @@ fn link_table(links: Vec<LinkState>) -> String {
             LinkStatus::Reset => "reset",
             LinkStatus::DropSyn => "nosyn",
         };
-        let cuts: String = cut_from.iter().map(|end| format!(" (drops traffic from {end})")).collect();
+        let cuts: String = cut_from
+            .iter()
+            .map(|end| format!(" (drops traffic from {end})"))
+            .collect();
         out += &format!("{:<24}  {status:<5}  {quality}{cuts}\n", between.join(" "));
     }
     out

@@ -34,7 +34,11 @@ pub(crate) async fn run(logs: &Logs) -> anyhow::Result<ExitCode> {
     let state = LabState::read(&logs.lab.dir)?;
     let Some(process) = state.processes.get(&logs.name) else {
         let known: Vec<&str> = state.processes.keys().map(String::as_str).collect();
-        bail!("this lab has no process {:?}; it has {}", logs.name, known.join(", "));
+        bail!(
+            "this lab has no process {:?}; it has {}",
+            logs.name,
+            known.join(", ")
+        );
     };
     let path = &process.log;
     let mut file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
@@ -61,10 +65,17 @@ fn write_out(bytes: &[u8]) -> std::io::Result<()> {
 
 fn last_lines(bytes: &[u8], count: usize) -> &[u8] {
     let body = bytes.strip_suffix(b"\n").unwrap_or(bytes);
-    let mut ends = body.iter().enumerate().rev().filter(|(_, byte)| **byte == b'\n').map(|(at, _)| at + 1);
+    let mut ends = body
+        .iter()
+        .enumerate()
+        .rev()
+        .filter(|(_, byte)| **byte == b'\n')
+        .map(|(at, _)| at + 1);
     match count.checked_sub(1) {
         None => &[],
-        Some(skipped) => bytes.get(ends.nth(skipped).unwrap_or(0)..).unwrap_or_default(),
+        Some(skipped) => bytes
+            .get(ends.nth(skipped).unwrap_or(0)..)
+            .unwrap_or_default(),
     }
 }
 

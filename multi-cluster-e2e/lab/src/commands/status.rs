@@ -22,14 +22,20 @@ pub(crate) async fn run(status: &Status) -> anyhow::Result<ExitCode> {
     let running = control::is_running(dir).await;
     let state = LabState::read(dir)?;
     match status.output {
-        Output::Json => {
-            print(&serde_json::to_string(&serde_json::json!({ "running": running, "lab": state }))?)?
-        }
+        Output::Json => print(&serde_json::to_string(
+            &serde_json::json!({ "running": running, "lab": state }),
+        )?)?,
         Output::Table if running => print(&overview::text(&state, &overview::this_program()))?,
         Output::Table => {
             let dir = dir.display();
-            print(&format!("The lab in {dir} has ended. To start it again: isthmus-lab up --dir {dir}"))?;
+            print(&format!(
+                "The lab in {dir} has ended. To start it again: isthmus-lab up --dir {dir}"
+            ))?;
         }
     }
-    Ok(if running { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    Ok(if running {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::from(1)
+    })
 }

@@ -74,18 +74,28 @@ pub(crate) struct LabOptions {
 
 impl LabOptions {
     fn dir(&self) -> PathBuf {
-        self.dir.clone().unwrap_or_else(|| PathBuf::from(DEFAULT_DIR))
+        self.dir
+            .clone()
+            .unwrap_or_else(|| PathBuf::from(DEFAULT_DIR))
     }
 
     fn to_arguments(&self) -> Vec<String> {
         let clusters: Vec<&str> = self.clusters.iter().map(ClusterId::as_str).collect();
-        let mut arguments =
-            vec!["--servers".into(), self.servers.to_string(), "--clusters".into(), clusters.join(",")];
+        let mut arguments = vec![
+            "--servers".into(),
+            self.servers.to_string(),
+            "--clusters".into(),
+            clusters.join(","),
+        ];
         arguments.extend(self.envoy.then(|| "--envoy".to_owned()));
         if self.trust == Trust::Shared {
             arguments.extend(["--trust".to_owned(), "shared".to_owned()]);
         }
-        arguments.extend(self.wan.iter().flat_map(|wan| ["--wan".to_owned(), wan.to_string()]));
+        arguments.extend(
+            self.wan
+                .iter()
+                .flat_map(|wan| ["--wan".to_owned(), wan.to_string()]),
+        );
         if let Some(mode) = self.links.and_then(|mode| mode.to_possible_value()) {
             arguments.extend(["--links".to_owned(), mode.get_name().to_owned()]);
         }
@@ -118,11 +128,18 @@ impl LabOptions {
             LinkMode::Proxy => Err(anyhow!("it needs links with real packets, and so root")),
             LinkMode::Packets | LinkMode::Emulator => check_nat_support(),
         };
-        let names = self.nat.iter().map(ClusterId::as_str).collect::<Vec<_>>().join(", ");
+        let names = self
+            .nat
+            .iter()
+            .map(ClusterId::as_str)
+            .collect::<Vec<_>>()
+            .join(", ");
         progress(&match &support {
             Ok(()) => format!("putting {names} behind real NAT"),
             Err(error) => {
-                format!("configuring {names} without an inbound address, but without real NAT: {error:#}")
+                format!(
+                    "configuring {names} without an inbound address, but without real NAT: {error:#}"
+                )
             }
         });
         support.is_ok()
@@ -141,7 +158,10 @@ pub(crate) async fn run(up: Up) -> anyhow::Result<ExitCode> {
     if up.detach {
         return detach(&up);
     }
-    run_lab(&up.options, &progress, |state| print_overview(state, up.output)).await
+    run_lab(&up.options, &progress, |state| {
+        print_overview(state, up.output)
+    })
+    .await
 }
 
 /// Starts a lab, calls `on_ready`, and keeps the lab running until a signal or `isthmus-lab down`.
@@ -152,7 +172,11 @@ pub(crate) async fn run_lab(
 ) -> anyhow::Result<ExitCode> {
     let shutdown = federation_kit::signal::shutdown()?;
     tokio::pin!(shutdown);
-    let keep = if options.dir.is_some() { Keep::Yes } else { Keep::No };
+    let keep = if options.dir.is_some() {
+        Keep::Yes
+    } else {
+        Keep::No
+    };
     let layout = Layout::create(&options.dir(), keep)?;
     let links = options.choose_link_mode(progress);
     let spec = LabSpec {
@@ -212,7 +236,10 @@ fn detach(up: &Up) -> anyhow::Result<ExitCode> {
         .process_group(0)
         .spawn()
         .context("cannot start the background process of the lab")?;
-    let output = child.stdout.take().context("the background process has no output pipe")?;
+    let output = child
+        .stdout
+        .take()
+        .context("the background process has no output pipe")?;
     for line in BufReader::new(output).lines() {
         let line = line?;
         if line == READY {

@@ -22,7 +22,8 @@ pub async fn send(dir: &Path, request: &Request) -> anyhow::Result<String> {
 /// Sends a command to the links of a kind node and returns its reply.
 pub async fn send_to_socket(socket: &Path, request: &Request) -> anyhow::Result<String> {
     let stream = UnixStream::connect(socket).await;
-    let stream = stream.context("this node simulates no links: run deploy/kind/up.sh with --wan")?;
+    let stream =
+        stream.context("this node simulates no links: run deploy/kind/up.sh with --wan")?;
     exchange(stream, request).await
 }
 
@@ -36,7 +37,9 @@ async fn exchange(mut stream: UnixStream, request: &Request) -> anyhow::Result<S
     line.push(b'\n');
     stream.write_all(&line).await?;
     let mut reply = String::new();
-    BufReader::new(stream.take(MAX_LINE)).read_line(&mut reply).await?;
+    BufReader::new(stream.take(MAX_LINE))
+        .read_line(&mut reply)
+        .await?;
     match serde_json::from_str(&reply).context("the lab closed the connection without a reply")? {
         Reply::Done(message) => Ok(message),
         Reply::Failed(error) => bail!("{error}"),

@@ -20,24 +20,31 @@ pub struct ControlServer {
 impl ControlServer {
     /// Binds the socket. Its directory is private, so only its owner can reach it.
     pub fn bind(path: &Path) -> anyhow::Result<Self> {
-        let listener =
-            UnixListener::bind(path).with_context(|| format!("cannot listen on {}", path.display()))?;
+        let listener = UnixListener::bind(path)
+            .with_context(|| format!("cannot listen on {}", path.display()))?;
         Ok(Self { listener })
     }
 
     /// Serves until a client sends [`Request::Down`], and returns that pending request.
     pub async fn run(&self, lab: &Arc<Lab>) -> PendingDown {
-        self.run_with(async |request| handle(request, lab).await).await
+        self.run_with(async |request| handle(request, lab).await)
+            .await
     }
 
     /// As [`Self::run`], for a process that has only links.
     pub async fn run_links(&self, wan: &Wan) -> PendingDown {
-        self.run_with(async |request| handle_links(request, wan)).await
+        self.run_with(async |request| handle_links(request, wan))
+            .await
     }
 
-    async fn run_with(&self, handle: impl AsyncFn(Request) -> anyhow::Result<String>) -> PendingDown {
+    async fn run_with(
+        &self,
+        handle: impl AsyncFn(Request) -> anyhow::Result<String>,
+    ) -> PendingDown {
         loop {
-            let Ok((stream, _)) = self.listener.accept().await else { continue };
+            let Ok((stream, _)) = self.listener.accept().await else {
+                continue;
+            };
             if let Ok(Some(pending)) = serve(stream, &handle).await {
                 return pending;
             }
@@ -62,12 +69,14 @@ async fn serve(
     handle: &impl AsyncFn(Request) -> anyhow::Result<String>,
 ) -> anyhow::Result<Option<PendingDown>> {
     let mut line = String::new();
-    BufReader::new((&mut stream).take(MAX_LINE)).read_line(&mut line).await?;
+    BufReader::new((&mut stream).take(MAX_LINE))
+        .read_line(&mut line)
+        .await?;
     let reply = match serde_json::from_str(&line) {
         Ok(Request::Down) => return Ok(Some(PendingDown(stream))),
-        Ok(request) => {
-            handle(request).await.map_or_else(|error| Reply::Failed(format!("{error:#}")), Reply::Done)
-        }
+        Ok(request) => handle(request)
+            .await
+            .map_or_else(|error| Reply::Failed(format!("{error:#}")), Reply::Done),
         Err(error) => Reply::Failed(format!("the lab cannot parse the request: {error}")),
     };
     send(&mut stream, &reply).await?;
@@ -81,7 +90,10 @@ async fn handle(request: Request, lab: &Arc<Lab>) -> anyhow::Result<String> {
             let how = if hard { "killed" } else { "stopped" };
             format!("{name} is {how}; to start it again: isthmus-lab start {name}")
         }),
-        Request::Start { name } => lab.start(&name).await.map(|pid| format!("{name} runs with pid {pid}")),
+        Request::Start { name } => lab
+            .start(&name)
+            .await
+            .map(|pid| format!("{name} runs with pid {pid}")),
         request => handle_links(request, lab.wan()?),
     }
 }
@@ -89,19 +101,25 @@ async fn handle(request: Request, lab: &Arc<Lab>) -> anyhow::Result<String> {
 fn handle_links(request: Request, wan: &Wan) -> anyhow::Result<String> {
     Ok(match request {
         Request::Links => serde_json::to_string(&wan.links())?,
-        Request::Link { between: [one, other], change } => {
-            serde_json::to_string(&wan.change([&one, &other], &change)?)?
-        }
-        Request::Connections { between: [one, other] } => {
-            serde_json::to_string(&wan.connections([&one, &other])?)?
-        }
-        Request::KillConnection { between: [one, other], port } => {
+        Request::Link {
+            between: [one, other],
+            change,
+        } => serde_json::to_string(&wan.change([&one, &other], &change)?)?,
+        Request::Connections {
+            between: [one, other],
+        } => serde_json::to_string(&wan.connections([&one, &other])?)?,
+        Request::KillConnection {
+            between: [one, other],
+            port,
+        } => {
             wan.kill_connection([&one, &other], port)?;
             serde_json::to_string(&wan.connections([&one, &other])?)?
         }
         Request::FlushNat { cluster } => {
             wan.flush_nat(&cluster)?;
-            format!("the NAT of {cluster} has lost its state, and drops the packets of all open connections")
+            format!(
+                "the NAT of {cluster} has lost its state, and drops the packets of all open connections"
+            )
         }
         _ => bail!("this process accepts only commands for links"),
     })

@@ -18,7 +18,9 @@ fn lab_directory_is_private() {
 fn directory_without_lab_is_refused_and_unchanged() {
     let dir = scratch();
     fs::write(dir.path().join("thesis.tex"), "x").unwrap();
-    let error = Layout::create(dir.path(), Keep::Yes).unwrap_err().to_string();
+    let error = Layout::create(dir.path(), Keep::Yes)
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("no lab"), "{error}");
     assert!(dir.path().join("thesis.tex").exists());
 }
@@ -45,7 +47,11 @@ fn long_directory_gets_short_socket_paths() {
     let long = dir.path().join("x".repeat(120)).join("y".repeat(60));
     let layout = Layout::create(&long, Keep::No).unwrap();
     let socket = layout.agent_socket(&"c".repeat(63));
-    assert!(socket.as_os_str().len() <= MAX_SOCKET_PATH, "{}", socket.display());
+    assert!(
+        socket.as_os_str().len() <= MAX_SOCKET_PATH,
+        "{}",
+        socket.display()
+    );
     for path in layout.removed_at_end() {
         remove_all(&path).unwrap();
     }

@@ -48,7 +48,11 @@ async fn read_all(
     traffic: watch::Receiver<Traffic>,
 ) {
     let (started, mut schedule) = (Instant::now(), Schedule::default());
-    let mut chunk = if early.is_empty() { read(&mut from).await } else { Chunk::Bytes(early) };
+    let mut chunk = if early.is_empty() {
+        read(&mut from).await
+    } else {
+        Chunk::Bytes(early)
+    };
     loop {
         let (bytes, last) = match &chunk {
             Chunk::Bytes(bytes) => (bytes.len(), false),
@@ -100,7 +104,11 @@ pub(super) async fn wait_not_held(traffic: &mut watch::Receiver<Traffic>) {
 
 /// Waits until a direction is refused.
 pub(super) async fn wait_refused(mut traffic: watch::Receiver<Traffic>) {
-    if traffic.wait_for(|now| *now == Traffic::Refused).await.is_err() {
+    if traffic
+        .wait_for(|now| *now == Traffic::Refused)
+        .await
+        .is_err()
+    {
         std::future::pending().await
     }
 }

@@ -44,9 +44,10 @@ impl<E: Ord + Clone> Proxy<E> {
             };
             let local = client.local_addr().unwrap_or(self.target);
             let both = match (self.client_lookup)(from, local) {
-                SocketOwner::Process(end) => {
-                    [self.directions.watch(&end, &self.to), self.directions.watch(&self.to, &end)]
-                }
+                SocketOwner::Process(end) => [
+                    self.directions.watch(&end, &self.to),
+                    self.directions.watch(&self.to, &end),
+                ],
                 SocketOwner::OtherProcess => [perfect(), perfect()],
                 SocketOwner::Closed => continue,
             };

@@ -32,12 +32,16 @@ async fn start_echo(network: &Network<End>, owner: SocketOwner<End>) -> SocketAd
         }
     });
     let any = (Ipv4Addr::LOCALHOST, 0).into();
-    network.start_proxy(any, End::Server, target, client_is(owner)).unwrap()
+    network
+        .start_proxy(any, End::Server, target, client_is(owner))
+        .unwrap()
 }
 
 async fn read_byte(stream: &mut TcpStream) -> Option<u8> {
     let mut byte = [0];
-    let read = tokio::time::timeout(TIMEOUT, stream.read(&mut byte)).await.unwrap();
+    let read = tokio::time::timeout(TIMEOUT, stream.read(&mut byte))
+        .await
+        .unwrap();
     (read.unwrap_or(0) == 1).then_some(byte[0])
 }
 
@@ -65,11 +69,15 @@ async fn held_bytes_arrive_after_heal() {
             stream.write_all(b"a").await.unwrap();
             let mut byte = [0];
             // A slow machine can only make the read later, so this cannot fail wrongly.
-            let early = tokio::time::timeout(Duration::from_millis(50), stream.read(&mut byte)).await;
+            let early =
+                tokio::time::timeout(Duration::from_millis(50), stream.read(&mut byte)).await;
             assert!(early.is_err(), "{early:?}");
         }
         network.heal();
-        assert_eq!((read_byte(&mut client).await, read_byte(&mut late).await), (Some(b'a'), Some(b'a')));
+        assert_eq!(
+            (read_byte(&mut client).await, read_byte(&mut late).await),
+            (Some(b'a'), Some(b'a'))
+        );
     }
 }
 
@@ -91,10 +99,15 @@ async fn refused_direction_resets_open_connections_and_refuses_new_ones() {
 #[tokio::test]
 async fn proxy_refuses_without_server_and_forwards_unknown_clients() {
     let network = Network::default();
-    let unused = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let unused = TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap();
     let any = (Ipv4Addr::LOCALHOST, 0).into();
     let client = client_is(SocketOwner::Process(End::Client));
-    let proxy = network.start_proxy(any, End::Server, unused, client).unwrap();
+    let proxy = network
+        .start_proxy(any, End::Server, unused, client)
+        .unwrap();
     let mut client = TcpStream::connect(proxy).await.unwrap();
     assert!(!echoes(&mut client).await);
 
@@ -118,7 +131,10 @@ async fn slow_link_delivers_all_bytes_and_then_the_close() {
         write.shutdown().await.unwrap();
     });
     let mut got = Vec::new();
-    tokio::time::timeout(TIMEOUT, read.read_to_end(&mut got)).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, read.read_to_end(&mut got))
+        .await
+        .unwrap()
+        .unwrap();
     assert!(got == expected, "bytes were lost or changed");
     sending.await.unwrap();
 }

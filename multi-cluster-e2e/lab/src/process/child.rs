@@ -91,11 +91,21 @@ impl Running {
             .process_group(0)
             .spawn()
             .with_context(|| format!("cannot start {}", spec.program.display()))?;
-        let pid = child.id().context("the process ended before it had an id")?;
+        let pid = child
+            .id()
+            .context("the process ended before it had an id")?;
         let started = ProcStat::read(pid).map_or(0, |stat| stat.started);
         let (status_sender, status) = watch::channel(Status::Running { pid, started });
         let (signals, signal_receiver) = mpsc::channel(4);
-        Ok((Self { pid, started, status, signals }, supervise(child, signal_receiver, status_sender)))
+        Ok((
+            Self {
+                pid,
+                started,
+                status,
+                signals,
+            },
+            supervise(child, signal_receiver, status_sender),
+        ))
     }
 
     /// Sends a signal, unless the process has ended.
@@ -110,7 +120,11 @@ impl Running {
     }
 }
 
-async fn supervise(mut child: Child, mut signals: mpsc::Receiver<Signal>, status: watch::Sender<Status>) {
+async fn supervise(
+    mut child: Child,
+    mut signals: mpsc::Receiver<Signal>,
+    status: watch::Sender<Status>,
+) {
     let mut stop_requested = false;
     loop {
         tokio::select! {

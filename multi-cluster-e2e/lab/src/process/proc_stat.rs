@@ -40,7 +40,9 @@ impl ProcStat {
 /// Resident memory of a process, in KiB (`VmRSS`).
 pub fn resident_kib(pid: u32) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:"))?;
     line.trim().strip_suffix("kB")?.trim().parse().ok()
 }
 
@@ -57,7 +59,14 @@ mod tests {
     fn parses_names_with_spaces_and_parentheses() {
         let stat = "42 (a) R (b)) S 1 42 42 0 -1 4194560 100 0 0 0 150 50 0 0 20 0 4 0 98765 1000 200 18446744073709551615";
         let parsed = ProcStat::parse(stat).unwrap();
-        assert_eq!(parsed, ProcStat { started: 98765, cpu: Duration::from_secs(2), zombie: false });
+        assert_eq!(
+            parsed,
+            ProcStat {
+                started: 98765,
+                cpu: Duration::from_secs(2),
+                zombie: false
+            }
+        );
     }
 
     #[test]

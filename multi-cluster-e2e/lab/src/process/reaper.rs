@@ -42,7 +42,9 @@ impl Reaper {
             .spawn()
             .with_context(|| format!("cannot start {} reaper", program.display()))?;
         let pipe = child.stdin.take().context("the reaper has no pipe")?;
-        Ok(Self { running: Some((child, pipe)) })
+        Ok(Self {
+            running: Some((child, pipe)),
+        })
     }
 
     pub(super) fn watch(&mut self, pid: u32, started: u64) {
@@ -108,7 +110,8 @@ struct Leftovers {
 impl Leftovers {
     fn update(&mut self, line: &[u8]) {
         if let Some(path) = line.strip_prefix(b"remove ") {
-            self.paths.insert(PathBuf::from(std::ffi::OsStr::from_bytes(path)));
+            self.paths
+                .insert(PathBuf::from(std::ffi::OsStr::from_bytes(path)));
             return;
         }
         let text = String::from_utf8_lossy(line);
@@ -148,7 +151,9 @@ impl Leftovers {
     }
 
     fn running(&self) -> impl Iterator<Item = (&u32, &u64)> {
-        self.processes.iter().filter(|(pid, started)| is_alive(**pid, **started))
+        self.processes
+            .iter()
+            .filter(|(pid, started)| is_alive(**pid, **started))
     }
 }
 

@@ -26,26 +26,41 @@ pub fn socket_owner<K>(
     to: SocketAddr,
     processes: impl IntoIterator<Item = (K, u32)>,
 ) -> SocketOwner<K> {
-    let (SocketAddr::V4(from), SocketAddr::V4(to)) = (from, to) else { return SocketOwner::OtherProcess };
+    let (SocketAddr::V4(from), SocketAddr::V4(to)) = (from, to) else {
+        return SocketOwner::OtherProcess;
+    };
     // Without sock_diag(7), read the table as text, which takes milliseconds.
     let inode = inode_from_kernel(from, to).unwrap_or_else(|_| {
         let table = std::fs::read_to_string("/proc/net/tcp").unwrap_or_default();
         inode_from_table(&table, from, to)
     });
-    let Some(inode) = inode else { return SocketOwner::Closed };
+    let Some(inode) = inode else {
+        return SocketOwner::Closed;
+    };
     let wanted = PathBuf::from(format!("socket:[{inode}]"));
-    let owner = processes.into_iter().find(|(_, pid)| has_open(*pid, &wanted));
-    owner.map_or(SocketOwner::OtherProcess, |(key, _)| SocketOwner::Process(key))
+    let owner = processes
+        .into_iter()
+        .find(|(_, pid)| has_open(*pid, &wanted));
+    owner.map_or(SocketOwner::OtherProcess, |(key, _)| {
+        SocketOwner::Process(key)
+    })
 }
 
 fn has_open(pid: u32, wanted: &Path) -> bool {
-    let Ok(open) = std::fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
-    open.flatten().any(|file| std::fs::read_link(file.path()).is_ok_and(|target| target == wanted))
+    let Ok(open) = std::fs::read_dir(format!("/proc/{pid}/fd")) else {
+        return false;
+    };
+    open.flatten()
+        .any(|file| std::fs::read_link(file.path()).is_ok_and(|target| target == wanted))
 }
 
 /// Asks the kernel for the inode of a socket (sock_diag(7)). `None` if there is no such socket.
 fn inode_from_kernel(from: SocketAddrV4, to: SocketAddrV4) -> io::Result<Option<u64>> {
-    let mut socket = Socket::new(Domain::from(NETLINK.0), Type::RAW, Some(Protocol::from(NETLINK.1)))?;
+    let mut socket = Socket::new(
+        Domain::from(NETLINK.0),
+        Type::RAW,
+        Some(Protocol::from(NETLINK.1)),
+    )?;
     // The kernel answers before `send` returns.
     socket.set_nonblocking(true)?;
     socket.send(&diag_request(from, to))?;
@@ -85,15 +100,24 @@ fn parse_diag_response(bytes: &[u8]) -> io::Result<Option<u64>> {
     const ERROR: u16 = 2;
     const NOT_FOUND: i32 = 2;
     let invalid = || io::Error::new(io::ErrorKind::InvalidData, "unexpected netlink response");
-    let kind = bytes.get(4..).and_then(<[u8]>::first_chunk).map(|kind| u16::from_ne_bytes(*kind));
+    let kind = bytes
+        .get(4..)
+        .and_then(<[u8]>::first_chunk)
+        .map(|kind| u16::from_ne_bytes(*kind));
     if kind == Some(ERROR) {
-        let code = bytes.get(16..).and_then(<[u8]>::first_chunk).map(|code| -i32::from_ne_bytes(*code));
+        let code = bytes
+            .get(16..)
+            .and_then(<[u8]>::first_chunk)
+            .map(|code| -i32::from_ne_bytes(*code));
         return match code.ok_or_else(invalid)? {
             NOT_FOUND => Ok(None),
             code => Err(io::Error::from_raw_os_error(code)),
         };
     }
-    let inode = bytes.get(84..).and_then(<[u8]>::first_chunk).map(|inode| u32::from_ne_bytes(*inode));
+    let inode = bytes
+        .get(84..)
+        .and_then(<[u8]>::first_chunk)
+        .map(|inode| u32::from_ne_bytes(*inode));
     // The socket of a closed connection has inode 0.
     Ok(Some(u64::from(inode.ok_or_else(invalid)?)).filter(|inode| *inode > 0))
 }
@@ -103,7 +127,10 @@ fn parse_diag_response(bytes: &[u8]) -> io::Result<Option<u64>> {
 fn inode_from_table(table: &str, from: SocketAddrV4, to: SocketAddrV4) -> Option<u64> {
     table.lines().skip(1).find_map(|line| {
         let mut fields = line.split_whitespace().skip(1);
-        let ends = (parse_address(fields.next()?)?, parse_address(fields.next()?)?);
+        let ends = (
+            parse_address(fields.next()?)?,
+            parse_address(fields.next()?)?,
+        );
         (ends == (from, to)).then(|| fields.nth(6)?.parse().ok())?
     })
 }
@@ -112,7 +139,10 @@ fn inode_from_table(table: &str, from: SocketAddrV4, to: SocketAddrV4) -> Option
 fn parse_address(text: &str) -> Option<SocketAddrV4> {
     let (address, port) = text.split_once(':')?;
     let address = Ipv4Addr::from(u32::from_str_radix(address, 16).ok()?.to_ne_bytes());
-    Some(SocketAddrV4::new(address, u16::from_str_radix(port, 16).ok()?))
+    Some(SocketAddrV4::new(
+        address,
+        u16::from_str_radix(port, 16).ok()?,
+    ))
 }
 
 #[cfg(test)]
@@ -140,13 +170,18 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (from, to) = (stream.local_addr().unwrap(), stream.peer_addr().unwrap());
-        assert_eq!(socket_owner(from, to, [("other", 1)]), SocketOwner::OtherProcess);
+        assert_eq!(
+            socket_owner(from, to, [("other", 1)]),
+            SocketOwner::OtherProcess
+        );
         assert_eq!(
             socket_owner(from, to, [("other", 1), ("self", std::process::id())]),
             SocketOwner::Process("self")
         );
         // Kernel and table agree, where the kernel supports sock_diag(7).
-        let (SocketAddr::V4(from), SocketAddr::V4(to)) = (from, to) else { panic!("not IPv4") };
+        let (SocketAddr::V4(from), SocketAddr::V4(to)) = (from, to) else {
+            panic!("not IPv4")
+        };
         let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
         if let Ok(inode) = inode_from_kernel(from, to) {
             assert_eq!(inode, inode_from_table(&table, from, to));

@@ -40,7 +40,13 @@ struct Managed {
 impl Supervisor {
     /// A supervisor without processes. `reaper` has been started.
     pub fn new(reaper: Reaper) -> Self {
-        Self { inner: Mutex::new(Inner { processes: BTreeMap::new(), reaper, tasks: JoinSet::new() }) }
+        Self {
+            inner: Mutex::new(Inner {
+                processes: BTreeMap::new(),
+                reaper,
+                tasks: JoinSet::new(),
+            }),
+        }
     }
 
     /// Starts a new process and returns its pid.
@@ -52,7 +58,13 @@ impl Supervisor {
         }
         let running = inner.spawn(&spec)?;
         let pid = running.pid;
-        inner.processes.insert(name, Managed { spec, running: Some(running) });
+        inner.processes.insert(
+            name,
+            Managed {
+                spec,
+                running: Some(running),
+            },
+        );
         Ok(pid)
     }
 
@@ -66,7 +78,13 @@ impl Supervisor {
         let spec = managed.spec.clone();
         let running = inner.spawn(&spec)?;
         let pid = running.pid;
-        inner.processes.insert(name.to_owned(), Managed { spec, running: Some(running) });
+        inner.processes.insert(
+            name.to_owned(),
+            Managed {
+                spec,
+                running: Some(running),
+            },
+        );
         Ok(pid)
     }
 
@@ -77,10 +95,21 @@ impl Supervisor {
             let mut inner = self.lock();
             inner.managed(name)?.running.take()
         };
-        let Some(mut running) = running else { return Ok(()) };
-        running.signal(if hard { Signal::SIGKILL } else { Signal::SIGTERM }).await;
+        let Some(mut running) = running else {
+            return Ok(());
+        };
+        running
+            .signal(if hard {
+                Signal::SIGKILL
+            } else {
+                Signal::SIGTERM
+            })
+            .await;
         let ended = |status: &Status| !matches!(status, Status::Running { .. });
-        if tokio::time::timeout(GRACE_PERIOD, running.status.wait_for(ended)).await.is_err() {
+        if tokio::time::timeout(GRACE_PERIOD, running.status.wait_for(ended))
+            .await
+            .is_err()
+        {
             running.signal(Signal::SIGKILL).await;
             // The task that owns the process ends with it, so this always completes.
             let _ = running.status.wait_for(ended).await;
@@ -91,14 +120,21 @@ impl Supervisor {
 
     /// Freezes a process with SIGSTOP, and returns when all its threads have stopped. Does nothing if it does not run.
     pub async fn pause(&self, name: &str) -> anyhow::Result<()> {
-        let pid = self.lock().managed(name)?.running.as_ref().map(|running| running.pid);
+        let pid = self
+            .lock()
+            .managed(name)?
+            .running
+            .as_ref()
+            .map(|running| running.pid);
         self.signal(name, Signal::SIGSTOP).await?;
         let stopped = async {
             while pid.is_some_and(has_active_thread) {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
-        tokio::time::timeout(PAUSE_TIMEOUT, stopped).await.with_context(|| format!("{name} does not freeze"))
+        tokio::time::timeout(PAUSE_TIMEOUT, stopped)
+            .await
+            .with_context(|| format!("{name} does not freeze"))
     }
 
     /// Continues a frozen process with SIGCONT.
@@ -107,7 +143,12 @@ impl Supervisor {
     }
 
     async fn signal(&self, name: &str, signal: Signal) -> anyhow::Result<()> {
-        let sender = self.lock().managed(name)?.running.as_ref().map(Running::signal_sender);
+        let sender = self
+            .lock()
+            .managed(name)?
+            .running
+            .as_ref()
+            .map(Running::signal_sender);
         if let Some(sender) = sender {
             // The channel is closed once the process has ended.
             let _ = sender.send(signal).await;
@@ -137,7 +178,11 @@ impl Supervisor {
 
     /// The states of all processes, by name.
     pub fn statuses(&self) -> BTreeMap<String, Status> {
-        self.lock().processes.iter().map(|(name, managed)| (name.clone(), managed.status())).collect()
+        self.lock()
+            .processes
+            .iter()
+            .map(|(name, managed)| (name.clone(), managed.status()))
+            .collect()
     }
 
     /// The state of one process.
@@ -152,7 +197,8 @@ impl Supervisor {
 
 impl Inner {
     fn spawn(&mut self, spec: &ProcessSpec) -> anyhow::Result<Running> {
-        let (running, task) = Running::spawn(spec).with_context(|| format!("cannot start {}", spec.name))?;
+        let (running, task) =
+            Running::spawn(spec).with_context(|| format!("cannot start {}", spec.name))?;
         self.reaper.watch(running.pid, running.started);
         self.tasks.spawn(task);
         Ok(running)
@@ -161,22 +207,35 @@ impl Inner {
     fn managed(&mut self, name: &str) -> anyhow::Result<&mut Managed> {
         if !self.processes.contains_key(name) {
             let known: Vec<&str> = self.processes.keys().map(String::as_str).collect();
-            bail!("this lab has no process {name:?}; it has {}", known.join(", "));
+            bail!(
+                "this lab has no process {name:?}; it has {}",
+                known.join(", ")
+            );
         }
-        self.processes.get_mut(name).context("the process has just been found")
+        self.processes
+            .get_mut(name)
+            .context("the process has just been found")
     }
 }
 
 impl Managed {
     fn status(&self) -> Status {
-        self.running.as_ref().map_or(Status::Stopped, |running| running.status.borrow().clone())
+        self.running
+            .as_ref()
+            .map_or(Status::Stopped, |running| running.status.borrow().clone())
     }
 }
 
 /// Whether a thread has neither stopped nor ended. False without `/proc`.
 fn has_active_thread(pid: u32) -> bool {
-    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
+        .flatten()
+        .flatten();
     threads
         .filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok())
-        .any(|stat| stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'S', 'D'])))
+        .any(|stat| {
+            stat.rsplit_once(") ")
+                .is_some_and(|(_, state)| state.starts_with(['R', 'S', 'D']))
+        })
 }

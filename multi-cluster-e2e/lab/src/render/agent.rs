@@ -112,8 +112,15 @@ pub fn agent_toml(
 ) -> anyhow::Result<String> {
     let id = cluster.id.as_str();
     let ca = layout.cluster_ca(id);
-    let ca = Ca { cert: ca.join("cert-chain.pem"), key: ca.join("ca-key.pem") };
-    let gateway = Gateway { address: cluster.advertised_address(), zone: cluster.zone(), weight: 1 };
+    let ca = Ca {
+        cert: ca.join("cert-chain.pem"),
+        key: ca.join("ca-key.pem"),
+    };
+    let gateway = Gateway {
+        address: cluster.advertised_address(),
+        zone: cluster.zone(),
+        weight: 1,
+    };
     Ok(toml::to_string(&AgentConfig {
         cluster: id,
         clusterset: topology.clusterset.as_str(),
@@ -124,31 +131,51 @@ pub fn agent_toml(
         vip_view: cluster.vip_view(),
         ip_families: ["IPv4"],
         join: Join {
-            servers: topology.servers.iter().map(LabServer::advertised_address).collect(),
+            servers: topology
+                .servers
+                .iter()
+                .map(LabServer::advertised_address)
+                .collect(),
             token_file: layout.cluster(id).join("join-token"),
         },
-        source: Source { files: &cluster.manifests },
+        source: Source {
+            files: &cluster.manifests,
+        },
         local: Local {
             listen: format!("unix:{}", cluster.agent_socket.display()),
             mesh: cluster.envoy.is_some() || cluster.global_dns.is_some(),
             ingress: cluster.global_dns.is_some(),
         },
-        dns: Dns { listen: cluster.dns, upstream },
+        dns: Dns {
+            listen: cluster.dns,
+            upstream,
+        },
         global_dns: cluster.global_dns.map(|listen| GlobalDns {
             listen,
             zone: GLOBAL_ZONE,
-            name_servers: topology.clusters.iter().map(LabCluster::name_server).collect(),
+            name_servers: topology
+                .clusters
+                .iter()
+                .map(LabCluster::name_server)
+                .collect(),
             ttl_seconds: 1,
         }),
-        global_hosts: cluster.global_dns.is_some().then_some(GlobalHosts { namespaces: [NAMESPACE] }),
-        http: Http { listen: cluster.agent_http },
-        ca: (topology.trust == Trust::Shared).then_some(ca),
-        connectivity: cluster.connectivity.as_ref().map(|connectivity| Connectivity {
-            inbound: connectivity.inbound,
-            relay: connectivity.relay,
-            relays: &connectivity.relays,
-            internal_gateways: [connectivity.internal],
+        global_hosts: cluster.global_dns.is_some().then_some(GlobalHosts {
+            namespaces: [NAMESPACE],
         }),
+        http: Http {
+            listen: cluster.agent_http,
+        },
+        ca: (topology.trust == Trust::Shared).then_some(ca),
+        connectivity: cluster
+            .connectivity
+            .as_ref()
+            .map(|connectivity| Connectivity {
+                inbound: connectivity.inbound,
+                relay: connectivity.relay,
+                relays: &connectivity.relays,
+                internal_gateways: [connectivity.internal],
+            }),
         gateways: cluster.has_inbound().then_some([gateway]),
     })?)
 }
@@ -172,8 +199,7 @@ mod tests {
 
     #[test]
     fn name_servers_are_read_from_resolv_conf() {
-        let text =
-            "# by hand\nsearch lan\nnameserver 192.0.2.1\n nameserver\t2001:db8::1 \nnameserver nonsense\n";
+        let text = "# by hand\nsearch lan\nnameserver 192.0.2.1\n nameserver\t2001:db8::1 \nnameserver nonsense\n";
         let found: Vec<String> = name_servers(text).iter().map(ToString::to_string).collect();
         assert_eq!(found, ["192.0.2.1:53", "[2001:db8::1]:53"]);
     }

@@ -32,7 +32,10 @@ pub fn gateway_toml(layout: &Layout, cluster: &LabCluster) -> anyhow::Result<Str
         agent: format!("unix:{}", cluster.agent_socket.display()),
         data_dir: layout.cluster(cluster.id.as_str()).join("gateway-data"),
         listen: cluster.gateway,
-        internal_listen: cluster.connectivity.as_ref().map(|connectivity| connectivity.internal),
+        internal_listen: cluster
+            .connectivity
+            .as_ref()
+            .map(|connectivity| connectivity.internal),
         http_listen: cluster.gateway_http,
         egress: Egress { enabled: true },
     })?)

@@ -59,7 +59,10 @@ impl ServiceManifest {
 
     /// A service with one pod, exported to all clusters.
     pub fn exported(cluster: &LabCluster, name: &str, pod: PodEntry) -> Self {
-        Self { pods: vec![pod], ..Self::without_pods(cluster, name) }
+        Self {
+            pods: vec![pod],
+            ..Self::without_pods(cluster, name)
+        }
     }
 
     /// A service without pods, exported to all clusters.
@@ -97,10 +100,18 @@ impl ServiceManifest {
     /// Renders the YAML.
     pub fn to_yaml(&self) -> String {
         let Self { name, zone, .. } = self;
-        let mut yaml = String::from("# Edit and save this file: the agent applies changes at once.\n");
-        let cluster_ip = if self.headless { "  clusterIP: None\n" } else { "" };
+        let mut yaml =
+            String::from("# Edit and save this file: the agent applies changes at once.\n");
+        let cluster_ip = if self.headless {
+            "  clusterIP: None\n"
+        } else {
+            ""
+        };
         // The pods of a lab are processes with their own ports, so the target port is theirs.
-        let target = self.pods.first().map_or(SERVICE_PORT, |pod| pod.address.port());
+        let target = self
+            .pods
+            .first()
+            .map_or(SERVICE_PORT, |pod| pod.address.port());
         yaml += &format!(
             "apiVersion: v1\nkind: Service\nmetadata:\n  name: {name}\n  namespace: {NAMESPACE}\nspec:\n{cluster_ip}  \
                  selector:\n    app: {name}\n  ports:\n    - name: http\n      protocol: TCP\n      appProtocol: http\n      \
@@ -111,7 +122,11 @@ impl ServiceManifest {
                  labels:\n    kubernetes.io/service-name: {name}\naddressType: IPv4\nports:\n  - name: http\n    protocol: TCP\n    \
                  port: {target}\n"
         );
-        yaml.push_str(if self.pods.is_empty() { "endpoints: []\n" } else { "endpoints:\n" });
+        yaml.push_str(if self.pods.is_empty() {
+            "endpoints: []\n"
+        } else {
+            "endpoints:\n"
+        });
         for pod in &self.pods {
             let (ip, ready, host) = (pod.address.ip(), pod.ready, &pod.name);
             let zone = self.pod_zones.get(host).unwrap_or(zone);
@@ -127,7 +142,9 @@ impl ServiceManifest {
         let scope = match &self.export_to {
             ExportTo::NoCluster => return,
             ExportTo::AllClusters => None,
-            ExportTo::Cluster(cluster) => Some(("isthmus.dev/scope".to_owned(), cluster.to_string())),
+            ExportTo::Cluster(cluster) => {
+                Some(("isthmus.dev/scope".to_owned(), cluster.to_string()))
+            }
         };
         let name = &self.name;
         *yaml += &format!(
@@ -167,29 +184,49 @@ pub(crate) fn service_failover_yaml(service: &str, settings: &str) -> String {
 
 /// The manifest files of every cluster, with their names.
 pub fn common_files() -> Vec<(String, String)> {
-    vec![("namespace.yaml".to_owned(), namespace_yaml()), ("failover.yaml".to_owned(), failover_yaml())]
+    vec![
+        ("namespace.yaml".to_owned(), namespace_yaml()),
+        ("failover.yaml".to_owned(), failover_yaml()),
+    ]
 }
 
 /// The initial manifest files of a cluster with sample services, with their names.
-pub fn sample_files(cluster: &LabCluster, index: usize, clusters: &[ClusterId]) -> Vec<(String, String)> {
+pub fn sample_files(
+    cluster: &LabCluster,
+    index: usize,
+    clusters: &[ClusterId],
+) -> Vec<(String, String)> {
     let services = crate::samples::samples(index, clusters);
-    let services = services.iter().map(|sample| ServiceManifest::of_sample(cluster, sample));
+    let services = services
+        .iter()
+        .map(|sample| ServiceManifest::of_sample(cluster, sample));
     let files = services.map(|service| (service.file_name(), service.to_yaml()));
-    common_files().into_iter().chain(files).chain(mesh_files(cluster, index, clusters)).collect()
+    common_files()
+        .into_iter()
+        .chain(files)
+        .chain(mesh_files(cluster, index, clusters))
+        .collect()
 }
 
 /// With Envoys: a canary and a fault injection in the first cluster, and an authorization policy in the second.
 fn mesh_files(cluster: &LabCluster, index: usize, clusters: &[ClusterId]) -> Vec<(String, String)> {
-    let (Some(envoy), [first, second, ..]) = (&cluster.envoy, clusters) else { return Vec::new() };
+    let (Some(envoy), [first, second, ..]) = (&cluster.envoy, clusters) else {
+        return Vec::new();
+    };
     let Some(address) = envoy.inbound else {
-        let routes =
-            include_str!("routes.yaml").replace("FIRST", first.as_str()).replace("SECOND", second.as_str());
+        let routes = include_str!("routes.yaml")
+            .replace("FIRST", first.as_str())
+            .replace("SECOND", second.as_str());
         return Vec::from_iter((index == 0).then(|| ("routes.yaml".to_owned(), routes)));
     };
     let mut service = ServiceManifest::exported(
         cluster,
         GUARDED,
-        PodEntry { name: GUARDED.to_owned(), address, ready: true },
+        PodEntry {
+            name: GUARDED.to_owned(),
+            address,
+            ready: true,
+        },
     );
     service.annotations = vec![("isthmus.dev/mtls".to_owned(), "EndToEnd".to_owned())];
     vec![

@@ -19,13 +19,22 @@ scrape_configs:
 /// no cluster.
 pub fn prometheus_yml(topology: &Topology) -> String {
     let mut yaml = HEAD.to_owned();
-    let servers = topology.servers.iter().map(|server| (server.name(), None, server.http));
+    let servers = topology
+        .servers
+        .iter()
+        .map(|server| (server.name(), None, server.http));
     job(&mut yaml, "isthmus-server", "/metrics", servers);
     let clusters = || topology.clusters.iter();
-    let agents = clusters().map(|cluster| (cluster.agent_name(), Some(&cluster.id), cluster.agent_http));
+    let agents =
+        clusters().map(|cluster| (cluster.agent_name(), Some(&cluster.id), cluster.agent_http));
     job(&mut yaml, "isthmus-agent", "/metrics", agents);
-    let gateways =
-        clusters().map(|cluster| (cluster.gateway_name(), Some(&cluster.id), cluster.gateway_http));
+    let gateways = clusters().map(|cluster| {
+        (
+            cluster.gateway_name(),
+            Some(&cluster.id),
+            cluster.gateway_http,
+        )
+    });
     job(&mut yaml, "isthmus-gateway", "/metrics", gateways);
     let envoys = clusters().filter_map(|cluster| {
         let envoy = cluster.envoy.as_ref()?;
@@ -47,8 +56,11 @@ fn job<'a>(
     }
     *yaml += &format!("  - job_name: {name}\n    metrics_path: {path}\n    static_configs:\n");
     for (instance, cluster, address) in targets {
-        let cluster = cluster.map(|cluster| format!(", cluster: \"{cluster}\"")).unwrap_or_default();
-        *yaml +=
-            &format!("      - {{targets: [\"{address}\"], labels: {{instance: {instance}{cluster}}}}}\n");
+        let cluster = cluster
+            .map(|cluster| format!(", cluster: \"{cluster}\""))
+            .unwrap_or_default();
+        *yaml += &format!(
+            "      - {{targets: [\"{address}\"], labels: {{instance: {instance}{cluster}}}}}\n"
+        );
     }
 }

@@ -41,10 +41,17 @@ struct Vips {
 }
 
 /// Renders the configuration of one federation server.
-pub fn server_toml(layout: &Layout, topology: &Topology, server: &LabServer) -> anyhow::Result<String> {
+pub fn server_toml(
+    layout: &Layout,
+    topology: &Topology,
+    server: &LabServer,
+) -> anyhow::Result<String> {
     // Servers send this list to agents, which connect to the `api` addresses.
-    let member =
-        |s: &LabServer| Member { id: s.id, api: s.advertised_address(), raft: s.advertised_raft_address() };
+    let member = |s: &LabServer| Member {
+        id: s.id,
+        api: s.advertised_address(),
+        raft: s.advertised_raft_address(),
+    };
     let members = topology.servers.iter().map(member).collect();
     Ok(toml::to_string(&ServerConfig {
         id: server.id,
@@ -53,8 +60,14 @@ pub fn server_toml(layout: &Layout, topology: &Topology, server: &LabServer) -> 
         api_listen: server.api,
         raft_listen: server.raft,
         http_listen: server.http,
-        ca: Ca { cert: layout.ca().join("cert.pem"), key: layout.ca().join("key.pem") },
+        ca: Ca {
+            cert: layout.ca().join("cert.pem"),
+            key: layout.ca().join("key.pem"),
+        },
         members,
-        vips: Vips { v4: VIP_RANGE_V4, v6: VIP_RANGE_V6 },
+        vips: Vips {
+            v4: VIP_RANGE_V4,
+            v6: VIP_RANGE_V6,
+        },
     })?)
 }

@@ -79,11 +79,20 @@ pub(super) struct Link {
 
 impl Link {
     pub(super) fn new(quality: Quality) -> Self {
-        Self { initial: quality, quality, status: LinkStatus::Up, cut_from: BTreeSet::new() }
+        Self {
+            initial: quality,
+            quality,
+            status: LinkStatus::Up,
+            cut_from: BTreeSet::new(),
+        }
     }
 
     pub(super) fn status_from(&self, sender: &Site) -> LinkStatus {
-        if self.cut_from.contains(sender) { LinkStatus::Down } else { self.status }
+        if self.cut_from.contains(sender) {
+            LinkStatus::Down
+        } else {
+            self.status
+        }
     }
 
     pub(super) fn change(&mut self, change: &LinkChange, first_end: Site) {
@@ -110,8 +119,16 @@ impl Link {
 
     pub(super) fn state(&self, ends: &[Site; 2]) -> LinkState {
         let name = |site: &Site| site.as_str().to_owned();
-        let (between, cut_from) = (ends.each_ref().map(name), self.cut_from.iter().map(name).collect());
-        LinkState { between, status: self.status, quality: self.quality, cut_from }
+        let (between, cut_from) = (
+            ends.each_ref().map(name),
+            self.cut_from.iter().map(name).collect(),
+        );
+        LinkState {
+            between,
+            status: self.status,
+            quality: self.quality,
+            cut_from,
+        }
     }
 }
 
@@ -126,11 +143,29 @@ mod tests {
             link.change(&change, Site::Servers);
             (link.status, link.quality.to_string())
         };
-        let slower = QualityChange { delay: Some(Duration::from_millis(200)), ..QualityChange::default() };
-        assert_eq!(after(LinkChange::Status(LinkStatus::Down)), (LinkStatus::Down, "80ms,1%".to_owned()));
-        assert_eq!(after(LinkChange::Quality(slower)), (LinkStatus::Down, "200ms,1%".to_owned()));
-        assert_eq!(after(LinkChange::Status(LinkStatus::Up)), (LinkStatus::Up, "200ms,1%".to_owned()));
-        assert_eq!(after(LinkChange::Status(LinkStatus::Reset)), (LinkStatus::Reset, "200ms,1%".to_owned()));
-        assert_eq!(after(LinkChange::Heal), (LinkStatus::Up, "80ms,1%".to_owned()));
+        let slower = QualityChange {
+            delay: Some(Duration::from_millis(200)),
+            ..QualityChange::default()
+        };
+        assert_eq!(
+            after(LinkChange::Status(LinkStatus::Down)),
+            (LinkStatus::Down, "80ms,1%".to_owned())
+        );
+        assert_eq!(
+            after(LinkChange::Quality(slower)),
+            (LinkStatus::Down, "200ms,1%".to_owned())
+        );
+        assert_eq!(
+            after(LinkChange::Status(LinkStatus::Up)),
+            (LinkStatus::Up, "200ms,1%".to_owned())
+        );
+        assert_eq!(
+            after(LinkChange::Status(LinkStatus::Reset)),
+            (LinkStatus::Reset, "200ms,1%".to_owned())
+        );
+        assert_eq!(
+            after(LinkChange::Heal),
+            (LinkStatus::Up, "80ms,1%".to_owned())
+        );
     }
 }

@@ -19,7 +19,12 @@ pub(super) enum Site {
 impl Site {
     /// The clusters, and then `servers`.
     pub(super) fn all(clusters: &[ClusterId]) -> Vec<Self> {
-        clusters.iter().cloned().map(Self::Cluster).chain([Self::Servers]).collect()
+        clusters
+            .iter()
+            .cloned()
+            .map(Self::Cluster)
+            .chain([Self::Servers])
+            .collect()
     }
 
     pub(super) fn as_str(&self) -> &str {
@@ -34,9 +39,15 @@ impl Site {
     pub(super) fn of_process(sites: &[Self], name: &str) -> Option<Self> {
         let runs_it = |site: &&Self| match site {
             Self::Server(server) => server == name,
-            _ => name.strip_prefix(site.as_str()).is_some_and(|rest| rest.starts_with('-')),
+            _ => name
+                .strip_prefix(site.as_str())
+                .is_some_and(|rest| rest.starts_with('-')),
         };
-        sites.iter().filter(runs_it).max_by_key(|site| site.as_str().len()).cloned()
+        sites
+            .iter()
+            .filter(runs_it)
+            .max_by_key(|site| site.as_str().len())
+            .cloned()
     }
 
     pub(super) fn has_link_to(&self, other: &Self) -> bool {
@@ -62,12 +73,20 @@ pub(super) fn sorted(mut ends: [Site; 2]) -> [Site; 2] {
 pub(super) fn resolve(sites: &[Site], names: [&str; 2]) -> anyhow::Result<Vec<[Site; 2]>> {
     let [one, other] = names.map(|name| {
         let site = sites.iter().find(|site| site.as_str() == name);
-        site.with_context(|| format!("no link leads to {name}; the possible ends are {}", list(sites)))
+        site.with_context(|| {
+            format!(
+                "no link leads to {name}; the possible ends are {}",
+                list(sites)
+            )
+        })
     });
     let (one, other) = (one?, other?);
     let mut links = Vec::new();
     for from in sites.iter().filter(|site| one.includes(site)) {
-        for to in sites.iter().filter(|site| other.includes(site) && from.has_link_to(site)) {
+        for to in sites
+            .iter()
+            .filter(|site| other.includes(site) && from.has_link_to(site))
+        {
             if !links.contains(&[to.clone(), from.clone()]) {
                 links.push([from.clone(), to.clone()]);
             }
@@ -83,7 +102,11 @@ pub(super) fn resolve(sites: &[Site], names: [&str; 2]) -> anyhow::Result<Vec<[S
 
 /// The names of the sites, for error messages.
 pub(super) fn list(sites: &[Site]) -> String {
-    sites.iter().map(Site::as_str).collect::<Vec<_>>().join(", ")
+    sites
+        .iter()
+        .map(Site::as_str)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 #[cfg(test)]
@@ -119,7 +142,11 @@ mod tests {
             (["east", "1"], ""),
         ];
         for (names, expected) in cases {
-            let links: Vec<_> = resolve(&sites, names).iter().flatten().map(|ends| list(ends)).collect();
+            let links: Vec<_> = resolve(&sites, names)
+                .iter()
+                .flatten()
+                .map(|ends| list(ends))
+                .collect();
             assert_eq!(links.join("; "), expected);
         }
     }

@@ -28,7 +28,10 @@ impl WanSpec {
         let mut found: Vec<([Site; 2], Quality)> = Vec::new();
         for (name, quality) in &self.0 {
             for ends in named_links(name, sites)?.into_iter().map(sorted) {
-                ensure!(!found.iter().any(|(other, _)| *other == ends), "--wan names {name} twice");
+                ensure!(
+                    !found.iter().any(|(other, _)| *other == ends),
+                    "--wan names {name} twice"
+                );
                 found.push((ends, *quality));
             }
         }
@@ -42,7 +45,10 @@ fn named_links(name: &str, sites: &[Site]) -> anyhow::Result<Vec<[Site; 2]>> {
         .match_indices('-')
         .filter_map(|(at, _)| resolve(sites, [name.get(..at)?, name.get(at + 1..)?]).ok());
     splits.next().with_context(|| {
-        format!("--wan names the link {name}, which does not connect two of {}", list(sites))
+        format!(
+            "--wan names the link {name}, which does not connect two of {}",
+            list(sites)
+        )
     })
 }
 
@@ -53,23 +59,36 @@ impl FromStr for WanSpec {
         let mut links: Vec<(String, String)> = Vec::new();
         for part in text.split(',') {
             match (part.split_once('='), links.last_mut()) {
-                (Some((name, quality)), _) => links.push((name.trim().to_owned(), quality.to_owned())),
+                (Some((name, quality)), _) => {
+                    links.push((name.trim().to_owned(), quality.to_owned()))
+                }
                 (None, Some((_, quality))) => *quality = format!("{quality},{part}"),
-                (None, None) => anyhow::bail!("{part:?} belongs to no link: write east-west=80ms,1%"),
+                (None, None) => {
+                    anyhow::bail!("{part:?} belongs to no link: write east-west=80ms,1%")
+                }
             }
         }
         let read = |(name, quality): (String, String)| {
-            let quality =
-                quality.parse().with_context(|| format!("the value of the link {name} is invalid"))?;
+            let quality = quality
+                .parse()
+                .with_context(|| format!("the value of the link {name} is invalid"))?;
             anyhow::Ok((name, quality))
         };
-        links.into_iter().map(read).collect::<Result<_, _>>().map(Self)
+        links
+            .into_iter()
+            .map(read)
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 }
 
 impl fmt::Display for WanSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let links: Vec<String> = self.0.iter().map(|(name, quality)| format!("{name}={quality}")).collect();
+        let links: Vec<String> = self
+            .0
+            .iter()
+            .map(|(name, quality)| format!("{name}={quality}"))
+            .collect();
         f.write_str(&links.join(","))
     }
 }
@@ -100,7 +119,10 @@ mod tests {
     fn cluster_ids_may_contain_dashes() {
         let ids = clusters(&["us-east", "us", "east-1", "1"]);
         let named = |name: &str| {
-            let links = format!("{name}=1ms").parse::<WanSpec>().unwrap().links(&ids);
+            let links = format!("{name}=1ms")
+                .parse::<WanSpec>()
+                .unwrap()
+                .links(&ids);
             links.map(|links| links[0].0.each_ref().map(|site| site.as_str().to_owned()))
         };
         assert_eq!(named("us-east-1").unwrap(), ["east-1", "us"]);
@@ -115,7 +137,10 @@ mod tests {
             ("east-west", "belongs to no link"),
             ("east-west=", "the value of the link east-west is invalid"),
             ("east-west=80", "the value of the link east-west is invalid"),
-            ("east-wset=80ms", "does not connect two of east, west, servers"),
+            (
+                "east-wset=80ms",
+                "does not connect two of east, west, servers",
+            ),
             ("east-east=80ms", "does not connect two"),
             ("east-west=80ms,west-east=1ms", "west-east twice"),
         ];

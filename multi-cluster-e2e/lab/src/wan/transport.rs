@@ -32,7 +32,11 @@ pub enum LinkMode {
 impl LinkMode {
     /// Real packets if this process may route them, and otherwise proxies.
     pub fn detect() -> Self {
-        if check_support().is_ok() { Self::Packets } else { Self::Proxy }
+        if check_support().is_ok() {
+            Self::Packets
+        } else {
+            Self::Proxy
+        }
     }
 
     pub(super) fn shaper(self) -> Option<Shaper> {
@@ -58,10 +62,16 @@ impl Transport {
     ) -> anyhow::Result<Self> {
         let network = Network::default();
         let gateways = topology.clusters.iter().map(|cluster| {
-            (Site::Cluster(cluster.id.clone()), cluster.advertised_address(), cluster.gateway)
+            (
+                Site::Cluster(cluster.id.clone()),
+                cluster.advertised_address(),
+                cluster.gateway,
+            )
         });
-        let servers =
-            topology.servers.iter().map(|server| (Site::Servers, server.advertised_address(), server.api));
+        let servers = topology
+            .servers
+            .iter()
+            .map(|server| (Site::Servers, server.advertised_address(), server.api));
         for (site, proxy, real) in gateways.chain(servers) {
             network.start_proxy(proxy, site, real, client_lookup(sites, processes))?;
         }
@@ -77,15 +87,23 @@ impl Transport {
     ) -> anyhow::Result<Self> {
         let mut destinations = BTreeMap::new();
         for cluster in &topology.clusters {
-            destinations.insert(cluster.advertised_address().ip(), Site::Cluster(cluster.id.clone()));
+            destinations.insert(
+                cluster.advertised_address().ip(),
+                Site::Cluster(cluster.id.clone()),
+            );
         }
         for server in &topology.servers {
-            destinations.insert(server.advertised_address().ip(), Site::Server(server.name()));
+            destinations.insert(
+                server.advertised_address().ip(),
+                Site::Server(server.name()),
+            );
         }
         let (client_site, sites) = (client_lookup(sites, processes), sites.to_vec());
         let lookup = Arc::new(move |client, server: SocketAddr| {
             let (from, to) = match (client_site(client, server), destinations.get(&server.ip())?) {
-                (SocketOwner::Process(from @ Site::Cluster(_)), Site::Server(_)) => (from, &Site::Servers),
+                (SocketOwner::Process(from @ Site::Cluster(_)), Site::Server(_)) => {
+                    (from, &Site::Servers)
+                }
                 (SocketOwner::Process(from), to) => (from, to),
                 // Other clients are in the first cluster, so that they can compare the mesh with direct TCP.
                 (SocketOwner::OtherProcess, to @ Site::Cluster(_)) => (sites.first()?.clone(), to),
@@ -93,9 +111,20 @@ impl Transport {
             };
             direction(&sites, &from, to).ok()
         });
-        let first = topology.clusters.first().context("the lab has no clusters")?;
+        let first = topology
+            .clusters
+            .first()
+            .context("the lab has no clusters")?;
         let (local, subnet) = (first.gateway.ip(), router_address(first.octet, 0));
-        Router::start(Attachment::Loopback { local, subnet, lookup }, shaper).map(Self::Packets)
+        Router::start(
+            Attachment::Loopback {
+                local,
+                subnet,
+                lookup,
+            },
+            shaper,
+        )
+        .map(Self::Packets)
     }
 
     pub(super) fn route_ingress(
@@ -109,7 +138,10 @@ impl Transport {
             let [from, to] = [cluster, local].map(|id| Site::Cluster(id.clone()));
             sources.insert(*address, direction(sites, &from, &to)?);
         }
-        let attachment = Attachment::Ingress { interface: interface.to_owned(), sources };
+        let attachment = Attachment::Ingress {
+            interface: interface.to_owned(),
+            sources,
+        };
         Router::start(attachment, Shaper::detect()).map(Self::Packets)
     }
 
@@ -121,7 +153,12 @@ impl Transport {
     }
 
     /// Configures both directions of a link.
-    pub(super) fn apply(&self, sites: &[Site], [one, other]: &[Site; 2], link: &Link) -> anyhow::Result<()> {
+    pub(super) fn apply(
+        &self,
+        sites: &[Site],
+        [one, other]: &[Site; 2],
+        link: &Link,
+    ) -> anyhow::Result<()> {
         for (from, to) in [(one, other), (other, one)] {
             let (traffic, fault) = match link.status_from(from) {
                 LinkStatus::Up => (Some(Traffic::Open(link.quality)), None),
@@ -131,7 +168,9 @@ impl Transport {
             };
             match self {
                 Self::Proxies(network) => network.set(from, to, traffic.context(NEEDS_PACKETS)?),
-                Self::Packets(router) => router.set(direction(sites, from, to)?, link.quality, fault)?,
+                Self::Packets(router) => {
+                    router.set(direction(sites, from, to)?, link.quality, fault)?
+                }
             }
         }
         Ok(())
@@ -144,18 +183,26 @@ pub(super) fn direction(sites: &[Site], from: &Site, to: &Site) -> anyhow::Resul
         let index = sites.iter().position(|site| site == wanted);
         index.with_context(|| format!("no link leads to {}", wanted.as_str()))
     };
-    Ok(Direction { from: index(from)?, to: index(to)? })
+    Ok(Direction {
+        from: index(from)?,
+        to: index(to)?,
+    })
 }
 
 /// Finds the site of a client by the process that opened the connection.
 fn client_lookup(sites: &[Site], processes: &Weak<Supervisor>) -> ClientLookup<Site> {
     let (sites, processes) = (sites.to_vec(), processes.clone());
     Box::new(move |from, to| {
-        let Some(processes) = processes.upgrade() else { return SocketOwner::Closed };
-        let running = processes.statuses().into_iter().filter_map(|(name, status)| {
-            let site = Site::of_process(&sites, &name)?;
-            Some((site, status.pid()?))
-        });
+        let Some(processes) = processes.upgrade() else {
+            return SocketOwner::Closed;
+        };
+        let running = processes
+            .statuses()
+            .into_iter()
+            .filter_map(|(name, status)| {
+                let site = Site::of_process(&sites, &name)?;
+                Some((site, status.pid()?))
+            });
         socket_owner(from, to, running)
     })
 }

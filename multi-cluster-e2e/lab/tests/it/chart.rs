@@ -50,8 +50,11 @@ impl Rule {
         let mut permissions = Vec::new();
         for group in &self.api_groups {
             for resource in &self.resources {
-                let scope =
-                    if scope == Scope::Ingress && resource == "secrets" { Scope::Secrets } else { scope };
+                let scope = if scope == Scope::Ingress && resource == "secrets" {
+                    Scope::Secrets
+                } else {
+                    scope
+                };
                 for name in &names {
                     for verb in &self.verbs {
                         permissions.push((
@@ -78,30 +81,51 @@ fn helm() -> anyhow::Result<PathBuf> {
         return Ok(helm.into());
     }
     let script = root().join("deploy/setup/kubernetes.sh");
-    let output =
-        Command::new(&script).arg("helm").output().context("cannot run deploy/setup/kubernetes.sh")?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = Command::new(&script)
+        .arg("helm")
+        .output()
+        .context("cannot run deploy/setup/kubernetes.sh")?;
+    ensure!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(Path::new(String::from_utf8(output.stdout)?.trim()).join("helm"))
 }
 
 fn rendered<T: DeserializeOwned>(values: &str, arguments: &[&str]) -> anyhow::Result<Vec<T>> {
     let chart = root().join("deploy/chart");
     let mut command = Command::new(helm()?);
-    command.args(["template", "isthmus", "--namespace", "isthmus-system", "--values"]);
+    command.args([
+        "template",
+        "isthmus",
+        "--namespace",
+        "isthmus-system",
+        "--values",
+    ]);
     let output = command
         .arg(chart.join("ci").join(values))
         .args(arguments)
         .arg(&chart)
         .output()
         .context("cannot run helm")?;
-    ensure!(output.status.success(), "helm: {}", String::from_utf8_lossy(&output.stderr));
+    ensure!(
+        output.status.success(),
+        "helm: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let text = String::from_utf8(output.stdout)?;
-    let documents = text.split("\n---").filter(|document| document.contains("kind:"));
-    documents.map(|document| Ok(serde_saphyr::from_str(document.trim_start_matches("---"))?)).collect()
+    let documents = text
+        .split("\n---")
+        .filter(|document| document.contains("kind:"));
+    documents
+        .map(|document| Ok(serde_saphyr::from_str(document.trim_start_matches("---"))?))
+        .collect()
 }
 
 fn permissions_in(objects: &[Object]) -> BTreeSet<Permission> {
-    let scope = |object: &Object| match (object.kind.as_str(), object.metadata.namespace.as_deref()) {
+    let scope = |object: &Object| match (object.kind.as_str(), object.metadata.namespace.as_deref())
+    {
         ("ClusterRole", _) if object.metadata.name == "isthmus-sidecars" => Some(Scope::Sidecars),
         ("ClusterRole", _) if object.metadata.name == "isthmus-ingress" => Some(Scope::Ingress),
         ("ClusterRole", _) if object.metadata.name.ends_with("dns") => Some(Scope::DnsOperator),
@@ -113,20 +137,36 @@ fn permissions_in(objects: &[Object]) -> BTreeSet<Permission> {
     };
     let permissions = |object: &Object| {
         let scope = scope(object)?;
-        Some(object.rules.iter().flat_map(move |rule| rule.permissions(scope)).collect::<Vec<_>>())
+        Some(
+            object
+                .rules
+                .iter()
+                .flat_map(move |rule| rule.permissions(scope))
+                .collect::<Vec<_>>(),
+        )
     };
     objects.iter().filter_map(permissions).flatten().collect()
 }
 
 /// `all` includes the permissions for CoreDNS, sidecars and Gateways.
 fn required(all: bool) -> BTreeSet<Permission> {
-    let is_required =
-        |scope: Scope| all || matches!(scope, Scope::Cluster | Scope::OwnNamespace | Scope::Replicas);
+    let is_required = |scope: Scope| {
+        all || matches!(
+            scope,
+            Scope::Cluster | Scope::OwnNamespace | Scope::Replicas
+        )
+    };
     let rules = RULES.iter().filter(|rule| is_required(rule.scope));
     let permissions = |rule: &'static agent_kubernetes::permissions::Rule| {
         rule.verbs.iter().map(|verb| {
             let name = rule.name.map(str::to_owned);
-            (rule.scope, rule.group.to_owned(), rule.resource.to_owned(), name, (*verb).to_owned())
+            (
+                rule.scope,
+                rule.group.to_owned(),
+                rule.resource.to_owned(),
+                name,
+                (*verb).to_owned(),
+            )
         })
     };
     rules.flat_map(permissions).collect()
@@ -136,8 +176,9 @@ fn required(all: bool) -> BTreeSet<Permission> {
 fn chart_grants_agent_exactly_its_permissions() -> anyhow::Result<()> {
     let objects = rendered::<Object>("agent-values.yaml", &[])?;
     // The hook that removes the stub zone has the agent's permissions for the cluster's DNS, except for creating objects.
-    let (hook, agent): (Vec<Object>, Vec<Object>) =
-        objects.into_iter().partition(|object| object.metadata.name == "isthmus-coredns");
+    let (hook, agent): (Vec<Object>, Vec<Object>) = objects
+        .into_iter()
+        .partition(|object| object.metadata.name == "isthmus-coredns");
     let is_for_dns = |(scope, _, _, _, verb): &Permission| {
         matches!(scope, Scope::KubeSystem | Scope::DnsOperator) && verb != "create"
     };
@@ -146,10 +187,15 @@ fn chart_grants_agent_exactly_its_permissions() -> anyhow::Result<()> {
 
     let granted = permissions_in(&agent);
     let required = required(true);
-    let (missing, unused): (Vec<_>, Vec<_>) =
-        (required.difference(&granted).collect(), granted.difference(&required).collect());
+    let (missing, unused): (Vec<_>, Vec<_>) = (
+        required.difference(&granted).collect(),
+        granted.difference(&required).collect(),
+    );
     assert!(missing.is_empty(), "the chart does not grant: {missing:#?}");
-    assert!(unused.is_empty(), "the chart grants permissions that are not used: {unused:#?}");
+    assert!(
+        unused.is_empty(),
+        "the chart grants permissions that are not used: {unused:#?}"
+    );
     Ok(())
 }
 
@@ -157,21 +203,35 @@ fn chart_grants_agent_exactly_its_permissions() -> anyhow::Result<()> {
 fn chart_without_coredns_grants_nothing_in_kube_system() -> anyhow::Result<()> {
     let granted = permissions_in(&rendered("print-values.yaml", &[])?);
     assert_eq!(granted, required(false));
-    let granted = permissions_in(&rendered("print-values.yaml", &["--set", "dns.coredns=none"])?);
+    let granted = permissions_in(&rendered(
+        "print-values.yaml",
+        &["--set", "dns.coredns=none"],
+    )?);
     assert_eq!(granted, required(false));
     Ok(())
 }
 
 #[test]
 fn gateways_and_servers_have_no_permissions() -> anyhow::Result<()> {
-    assert_eq!(permissions_in(&rendered("server-values.yaml", &[])?), BTreeSet::new());
+    assert_eq!(
+        permissions_in(&rendered("server-values.yaml", &[])?),
+        BTreeSet::new()
+    );
     let objects = rendered::<Object>("full-values.yaml", &[])?;
     let binds = |object: &&Object| object.kind.ends_with("Binding");
-    let bound: BTreeSet<&str> =
-        objects.iter().filter(binds).map(|object| object.metadata.name.as_str()).collect();
+    let bound: BTreeSet<&str> = objects
+        .iter()
+        .filter(binds)
+        .map(|object| object.metadata.name.as_str())
+        .collect();
     assert_eq!(
         bound,
-        BTreeSet::from(["isthmus-agent", "isthmus-coredns", "isthmus-dns", "isthmus-replicas"])
+        BTreeSet::from([
+            "isthmus-agent",
+            "isthmus-coredns",
+            "isthmus-dns",
+            "isthmus-replicas"
+        ])
     );
     Ok(())
 }
@@ -179,22 +239,42 @@ fn gateways_and_servers_have_no_permissions() -> anyhow::Result<()> {
 #[test]
 fn pod_monitor_selects_every_pod_and_sets_its_cluster() -> anyhow::Result<()> {
     let objects: Vec<Value> = rendered("full-values.yaml", &["--set", "podMonitor.enabled=true"])?;
-    let monitor = objects.iter().find(|object| object["kind"] == "PodMonitor").context("no PodMonitor")?;
-    let selector = monitor["spec"]["selector"]["matchLabels"].as_object().context("no labels")?;
-    let endpoint = &monitor["spec"]["podMetricsEndpoints"][0];
-    let pods = objects
+    let monitor = objects
         .iter()
-        .filter(|object| ["Deployment", "StatefulSet"].iter().any(|kind| object["kind"] == *kind));
+        .find(|object| object["kind"] == "PodMonitor")
+        .context("no PodMonitor")?;
+    let selector = monitor["spec"]["selector"]["matchLabels"]
+        .as_object()
+        .context("no labels")?;
+    let endpoint = &monitor["spec"]["podMetricsEndpoints"][0];
+    let pods = objects.iter().filter(|object| {
+        ["Deployment", "StatefulSet"]
+            .iter()
+            .any(|kind| object["kind"] == *kind)
+    });
     let mut found = 0;
     for pod in pods.map(|object| &object["spec"]["template"]) {
-        assert!(selector.iter().all(|(name, value)| &pod["metadata"]["labels"][name] == value), "{pod}");
-        let ports = pod["spec"]["containers"][0]["ports"].as_array().context("no ports")?;
-        assert!(ports.iter().any(|port| port["name"] == endpoint["port"]), "{pod}");
+        assert!(
+            selector
+                .iter()
+                .all(|(name, value)| &pod["metadata"]["labels"][name] == value),
+            "{pod}"
+        );
+        let ports = pod["spec"]["containers"][0]["ports"]
+            .as_array()
+            .context("no ports")?;
+        assert!(
+            ports.iter().any(|port| port["name"] == endpoint["port"]),
+            "{pod}"
+        );
         found += 1;
     }
     assert_eq!(found, 3);
     assert_eq!(
-        (&endpoint["relabelings"][1]["targetLabel"], &endpoint["relabelings"][1]["replacement"]),
+        (
+            &endpoint["relabelings"][1]["targetLabel"],
+            &endpoint["relabelings"][1]["replacement"]
+        ),
         (&json!("cluster"), &json!("east"))
     );
     Ok(())

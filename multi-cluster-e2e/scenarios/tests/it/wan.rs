@@ -26,12 +26,19 @@ const EAST_WEST: [&str; 2] = ["east", "west"];
 const THREE_CLUSTERS: [&str; 3] = ["east", "west", "south"];
 
 /// `None` if the test is skipped. `wan` has the syntax of `isthmus-lab up --wan`.
-async fn start_lab(servers: usize, clusters: &[&str], wan: &str) -> anyhow::Result<Option<Arc<Lab>>> {
+async fn start_lab(
+    servers: usize,
+    clusters: &[&str],
+    wan: &str,
+) -> anyhow::Result<Option<Arc<Lab>>> {
     let links = LinkMode::detect();
     if links == LinkMode::Proxy {
         return skip("links with real packets need root, /dev/net/tun and iproute2");
     }
-    let clusters = clusters.iter().map(|id| id.parse()).collect::<Result<_, _>>()?;
+    let clusters = clusters
+        .iter()
+        .map(|id| id.parse())
+        .collect::<Result<_, _>>()?;
     let spec = LabSpec {
         servers,
         clusters,
@@ -45,21 +52,41 @@ async fn start_lab(servers: usize, clusters: &[&str], wan: &str) -> anyhow::Resu
 
 /// Sets round trip and loss. A lab starts faster without them.
 fn set_quality(lab: &Lab, ends: [&str; 2], quality: &str) -> anyhow::Result<()> {
-    let Quality { round_trip, loss, .. } = quality.parse()?;
-    let change = QualityChange { delay: Some(round_trip), loss: Some(loss), ..QualityChange::default() };
-    lab.wan()?.change(ends, &LinkChange::Quality(change)).map(drop)
+    let Quality {
+        round_trip, loss, ..
+    } = quality.parse()?;
+    let change = QualityChange {
+        delay: Some(round_trip),
+        loss: Some(loss),
+        ..QualityChange::default()
+    };
+    lab.wan()?
+        .change(ends, &LinkChange::Quality(change))
+        .map(drop)
 }
 
 fn seconds(short: u64, long: u64) -> Duration {
-    Duration::from_secs(if std::env::var_os("ISTHMUS_WAN_LONG").is_some() { long } else { short })
+    Duration::from_secs(if std::env::var_os("ISTHMUS_WAN_LONG").is_some() {
+        long
+    } else {
+        short
+    })
 }
 
 /// Checks an invariant every second for `time`.
-async fn hold(time: Duration, mut invariant: impl AsyncFnMut() -> anyhow::Result<()>) -> anyhow::Result<()> {
-    let (started, mut ticks) = (Instant::now(), tokio::time::interval(Duration::from_secs(1)));
+async fn hold(
+    time: Duration,
+    mut invariant: impl AsyncFnMut() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let (started, mut ticks) = (
+        Instant::now(),
+        tokio::time::interval(Duration::from_secs(1)),
+    );
     while started.elapsed() < time {
         ticks.tick().await;
-        invariant().await.with_context(|| format!("after {:.0?}", started.elapsed()))?;
+        invariant()
+            .await
+            .with_context(|| format!("after {:.0?}", started.elapsed()))?;
     }
     Ok(())
 }

@@ -25,7 +25,9 @@ impl Defect {
             Self::ChangeForgotten => {
                 let mut applied = state.apply(revision, batch);
                 if revision.0.is_multiple_of(FORGOTTEN_EVERY) {
-                    applied.changed.retain(|key| !matches!(key, ItemKey::Export(..)));
+                    applied
+                        .changed
+                        .retain(|key| !matches!(key, ItemKey::Export(..)));
                 }
                 applied
             }
@@ -42,11 +44,21 @@ fn sent_by_lease_holders(state: &State, batch: &Batch) -> Batch {
             Command::RegisterCluster(registration) | Command::OpenSession { registration, .. } => {
                 (registration.cluster.clone(), &mut registration.instance)
             }
-            Command::PutExport { instance, export, .. } => (export.cluster.clone(), instance),
-            Command::PatchExport { instance, patch, .. } => (patch.export.cluster.clone(), instance),
-            Command::RenewLease { cluster, instance, .. }
-            | Command::RemoveExport { cluster, instance, .. }
-            | Command::PutBundle { cluster, instance, .. } => (cluster.clone(), instance),
+            Command::PutExport {
+                instance, export, ..
+            } => (export.cluster.clone(), instance),
+            Command::PatchExport {
+                instance, patch, ..
+            } => (patch.export.cluster.clone(), instance),
+            Command::RenewLease {
+                cluster, instance, ..
+            }
+            | Command::RemoveExport {
+                cluster, instance, ..
+            }
+            | Command::PutBundle {
+                cluster, instance, ..
+            } => (cluster.clone(), instance),
             _ => continue,
         };
         if let Some(holder) = lease_holder(state, &cluster) {
@@ -93,7 +105,9 @@ fn release_unused_vips(state: &mut State) {
 
 fn without_vip(state: &State, service: &ServiceId) -> Option<State> {
     let mut json = serde_json::to_value(state).ok()?;
-    json.get_mut("vips")?.as_object_mut()?.remove(&service.to_string())?;
+    json.get_mut("vips")?
+        .as_object_mut()?
+        .remove(&service.to_string())?;
     let next_vip = json.get_mut("next_vip")?;
     *next_vip = next_vip.as_u64()?.saturating_sub(1).into();
     serde_json::from_value(json).ok()

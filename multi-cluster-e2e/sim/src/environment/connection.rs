@@ -7,7 +7,9 @@ use std::task::{Context, Poll};
 
 use federation_kit::grpc::TlsPeer;
 use rustls_pki_types::CertificateDer;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf, duplex};
+use tokio::io::{
+    AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf, duplex,
+};
 use tokio::sync::watch;
 use tonic::transport::server::Connected;
 
@@ -39,9 +41,29 @@ pub fn connect(
     let (far, theirs) = duplex(BUFFER);
     let (near_read, near_write) = tokio::io::split(near);
     let (far_read, far_write) = tokio::io::split(far);
-    tokio::spawn(forward(network.clone(), agent, server, near_read, far_write, alive.clone()));
-    tokio::spawn(forward(network.clone(), server, agent, far_read, near_write, alive.clone()));
-    (ours, Accepted { stream: theirs, chain })
+    tokio::spawn(forward(
+        network.clone(),
+        agent,
+        server,
+        near_read,
+        far_write,
+        alive.clone(),
+    ));
+    tokio::spawn(forward(
+        network.clone(),
+        server,
+        agent,
+        far_read,
+        near_write,
+        alive.clone(),
+    ));
+    (
+        ours,
+        Accepted {
+            stream: theirs,
+            chain,
+        },
+    )
 }
 
 async fn forward(
@@ -56,7 +78,9 @@ async fn forward(
         let mut bytes = vec![0; SEGMENT];
         while let Ok(length) = read.read(&mut bytes).await {
             network.pass(from, to).await;
-            let Some(segment) = bytes.get(..length).filter(|segment| !segment.is_empty()) else { break };
+            let Some(segment) = bytes.get(..length).filter(|segment| !segment.is_empty()) else {
+                break;
+            };
             if write.write_all(segment).await.is_err() {
                 break;
             }
@@ -76,7 +100,11 @@ impl Connected for Accepted {
 
     fn connect_info(&self) -> TlsPeer {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-        TlsPeer { address, chain: Arc::clone(&self.chain), authentication: Default::default() }
+        TlsPeer {
+            address,
+            chain: Arc::clone(&self.chain),
+            authentication: Default::default(),
+        }
     }
 }
 
@@ -91,7 +119,11 @@ impl AsyncRead for Accepted {
 }
 
 impl AsyncWrite for Accepted {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<std::io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<std::io::Result<usize>> {
         Pin::new(&mut self.get_mut().stream).poll_write(cx, bytes)
     }
 

@@ -10,7 +10,9 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use federation_raft::dependencies::{Disk, Engine, Executor, OpenError, Pair, RandomAccessFile, Tree, Write};
+use federation_raft::dependencies::{
+    Disk, Engine, Executor, OpenError, Pair, RandomAccessFile, Tree, Write,
+};
 use federation_raft::{DiskSpace, EngineError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -35,9 +37,15 @@ pub struct Speed {
 
 impl Speed {
     /// An NVMe disk under low load.
-    pub const FAST: Self = Self { low: 100, high: 4_000 };
+    pub const FAST: Self = Self {
+        low: 100,
+        high: 4_000,
+    };
     /// A failing or overloaded disk.
-    pub const SLOW: Self = Self { low: 100_000, high: 2_500_000 };
+    pub const SLOW: Self = Self {
+        low: 100_000,
+        high: 2_500_000,
+    };
 }
 
 /// The disk of one server. Clones share its content.
@@ -150,7 +158,10 @@ impl SimulatedDisk {
     #[must_use]
     pub fn handle(&self) -> Arc<DiskHandle> {
         let epoch = self.lock().epoch;
-        Arc::new(DiskHandle { disk: self.clone(), epoch })
+        Arc::new(DiskHandle {
+            disk: self.clone(),
+            epoch,
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -181,8 +192,14 @@ impl Inner {
 
     /// Whether a defect confirms the next flush before the writes are durable. Votes are always flushed properly.
     fn confirms_early(&self) -> bool {
-        let has_vote = || self.pending.iter().any(|(_, writes)| writes.iter().any(|(key, _)| key == VOTE));
-        self.defect.is_some_and(|defect| defect.confirms_early(self.leads)) && !has_vote()
+        let has_vote = || {
+            self.pending
+                .iter()
+                .any(|(_, writes)| writes.iter().any(|(key, _)| key == VOTE))
+        };
+        self.defect
+            .is_some_and(|defect| defect.confirms_early(self.leads))
+            && !has_vote()
     }
 }
 
@@ -207,7 +224,11 @@ impl DiskHandle {
     /// The disk. Fails after a crash.
     fn inner(&self) -> io::Result<MutexGuard<'_, Inner>> {
         let inner = self.disk.lock();
-        if inner.epoch == self.epoch { Ok(inner) } else { Err(io::Error::other("this server has crashed")) }
+        if inner.epoch == self.epoch {
+            Ok(inner)
+        } else {
+            Err(io::Error::other("this server has crashed"))
+        }
     }
 
     fn engine(&self) -> Result<MutexGuard<'_, Inner>, EngineError> {
@@ -274,7 +295,9 @@ impl Engine for DiskHandle {
         let found: Vec<_> = inner
             .current
             .range((tree, from.to_owned())..)
-            .take_while(|((other, key), _)| *other == tree && to.is_none_or(|to| key.as_slice() < to))
+            .take_while(|((other, key), _)| {
+                *other == tree && to.is_none_or(|to| key.as_slice() < to)
+            })
             .map(|((_, key), value)| Ok((key.clone(), value.clone())))
             .collect();
         Box::new(found.into_iter())
@@ -308,7 +331,11 @@ impl Engine for DiskHandle {
             let (written, duration, early) = {
                 let inner = self.engine()?;
                 let Speed { low, high } = inner.speed;
-                (inner.written(), inner.random.micros(low, high), inner.confirms_early())
+                (
+                    inner.written(),
+                    inner.random.micros(low, high),
+                    inner.confirms_early(),
+                )
             };
             let handle = self.clone();
             let flush = async move {
@@ -326,6 +353,11 @@ impl Engine for DiskHandle {
     }
 
     fn size_on_disk(&self) -> u64 {
-        self.disk.lock().current.values().map(|value| value.len() as u64).sum()
+        self.disk
+            .lock()
+            .current
+            .values()
+            .map(|value| value.len() as u64)
+            .sum()
     }
 }

@@ -41,7 +41,11 @@ pub struct LinkConditions {
 
 impl LinkConditions {
     /// A data center under low load.
-    pub const HEALTHY: Self = Self { lost: 0, repeated: 0, delay: (50, 2_000) };
+    pub const HEALTHY: Self = Self {
+        lost: 0,
+        repeated: 0,
+        delay: (50, 2_000),
+    };
 }
 
 /// Long links with packet loss. They add to the [`LinkConditions`], and are no fault.
@@ -62,7 +66,10 @@ impl Distance {
     const MAX_RETRANSMISSIONS: u32 = 3;
 
     fn delay(self, from: Host, to: Host, random: &Random) -> Duration {
-        if self.only_server.is_some_and(|server| ![from, to].contains(&Host::Server(server))) {
+        if self
+            .only_server
+            .is_some_and(|server| ![from, to].contains(&Host::Server(server)))
+        {
             return Duration::ZERO;
         }
         let timeout = self.round_trip + Self::MIN_RETRANSMISSION_TIMEOUT;
@@ -70,7 +77,10 @@ impl Distance {
         while losses < Self::MAX_RETRANSMISSIONS && random.permille(self.lost) {
             losses += 1;
         }
-        self.round_trip / 2 + (0..losses).map(|earlier| timeout * 2_u32.pow(earlier)).sum::<Duration>()
+        self.round_trip / 2
+            + (0..losses)
+                .map(|earlier| timeout * 2_u32.pow(earlier))
+                .sum::<Duration>()
     }
 }
 
@@ -118,7 +128,11 @@ impl Network {
             handlers: BTreeMap::new(),
             counts: Counts::default(),
         };
-        Self(Arc::new(Inner { random, state: Mutex::new(state), changed: watch::Sender::new(0) }))
+        Self(Arc::new(Inner {
+            random,
+            state: Mutex::new(state),
+            changed: watch::Sender::new(0),
+        }))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -175,7 +189,11 @@ impl Network {
     /// The transport of `server`. It fails once `alive` is false.
     #[must_use]
     pub fn transport(&self, server: u64, alive: watch::Receiver<bool>) -> Arc<dyn Transport> {
-        Arc::new(ServerTransport { network: self.clone(), from: server, alive })
+        Arc::new(ServerTransport {
+            network: self.clone(),
+            from: server,
+            alive,
+        })
     }
 
     /// Waits while the link is cut, then for its delay.
@@ -187,7 +205,10 @@ impl Network {
             }
         }
         let (low, high) = self.state().conditions.delay;
-        let travel = self.state().distance.map(|distance| distance.delay(from, to, &self.0.random));
+        let travel = self
+            .state()
+            .distance
+            .map(|distance| distance.delay(from, to, &self.0.random));
         tokio::time::sleep(travel.unwrap_or_default() + self.0.random.micros(low, high)).await;
     }
 
@@ -208,11 +229,16 @@ impl Network {
             // The second message may arrive much later.
             deliveries.push(random.micros(low, high * 20));
         }
-        let Some(distance) = state.distance else { return deliveries };
+        let Some(distance) = state.distance else {
+            return deliveries;
+        };
         let now = Instant::now();
         let arrival = state.arrivals.entry((from, to, rpc)).or_insert(now);
         *arrival = (*arrival).max(now + distance.delay(from, to, random));
-        deliveries.into_iter().map(|delay| delay + (*arrival - now)).collect()
+        deliveries
+            .into_iter()
+            .map(|delay| delay + (*arrival - now))
+            .collect()
     }
 
     fn handler(&self, server: u64) -> Option<PeerHandler> {
@@ -231,7 +257,10 @@ impl Network {
         tokio::time::sleep(delay).await;
         let handler = self.handler(to)?;
         let response = handler.handle(rpc, &payload).await.ok()?;
-        let delay = self.deliveries(Host::Server(to), Host::Server(from), rpc).first().copied()?;
+        let delay = self
+            .deliveries(Host::Server(to), Host::Server(from), rpc)
+            .first()
+            .copied()?;
         tokio::time::sleep(delay).await;
         Some(response)
     }
@@ -252,7 +281,9 @@ struct ServerTransport {
 
 impl fmt::Debug for ServerTransport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ServerTransport").field("from", &self.from).finish_non_exhaustive()
+        f.debug_struct("ServerTransport")
+            .field("from", &self.from)
+            .finish_non_exhaustive()
     }
 }
 
@@ -279,8 +310,13 @@ impl Transport for ServerTransport {
             let (sender, receiver) = oneshot::channel();
             let mut sender = Some(sender);
             for delay in deliveries {
-                let delivered =
-                    self.network.clone().deliver(self.from, target.0, rpc, Arc::clone(&payload), delay);
+                let delivered = self.network.clone().deliver(
+                    self.from,
+                    target.0,
+                    rpc,
+                    Arc::clone(&payload),
+                    delay,
+                );
                 let sender = sender.take();
                 // A message arrives even if the caller no longer waits.
                 tokio::spawn(async move {

@@ -117,12 +117,25 @@ impl Server {
     }
 
     /// Starts the server with the data on its disk.
-    pub async fn start(&mut self, network: &Network, hooks: Arc<dyn ApplyHooks>) -> Result<(), StartError> {
+    pub async fn start(
+        &mut self,
+        network: &Network,
+        hooks: Arc<dyn ApplyHooks>,
+    ) -> Result<(), StartError> {
         self.starts += 1;
         let (crashed, alive) = watch::channel(true);
-        let Settings { snapshot_every, changes, join, defect } = self.settings.clone();
+        let Settings {
+            snapshot_every,
+            changes,
+            join,
+            defect,
+        } = self.settings.clone();
         // A replaced disk gets a new id, unless the defect gives it that of the lost one.
-        let disk_number = if defect == Some(Defect::LostDataTakesPart) { 0 } else { self.replaced_disks };
+        let disk_number = if defect == Some(Defect::LostDataTakesPart) {
+            0
+        } else {
+            self.replaced_disks
+        };
         let (node, handler) = Node::start_with(NodeDependencies {
             id: ServerId(self.id),
             clusterset: self.trust.clusterset().clone(),
@@ -131,7 +144,10 @@ impl Server {
             new_store_id: self.id | disk_number << 32,
             disk: self.disk.handle(),
             transport: network.transport(self.id, alive.clone()),
-            timing: Timing { snapshot_every, ..Timing::default() },
+            timing: Timing {
+                snapshot_every,
+                ..Timing::default()
+            },
             clock: self.clock(),
             disk_space: self.disk.space(),
             changes,
@@ -143,7 +159,11 @@ impl Server {
 
         let (drain, watcher) = drain::channel();
         let observer = watcher.into_observer();
-        let servers = self.members.values().map(|member| member.api.clone()).collect();
+        let servers = self
+            .members
+            .values()
+            .map(|member| member.api.clone())
+            .collect();
         let context = Context::new(
             node.clone(),
             Arc::clone(&self.trust),
@@ -162,7 +182,9 @@ impl Server {
             .http2_keepalive_timeout(Some(Duration::from_secs(5)))
             .max_concurrent_streams(Some(MAX_CALLS))
             .add_service(service)
-            .serve_with_incoming(UnboundedReceiverStream::new(accepted).map(Ok::<_, std::io::Error>));
+            .serve_with_incoming(
+                UnboundedReceiverStream::new(accepted).map(Ok::<_, std::io::Error>),
+            );
         tokio::spawn(async move {
             tokio::select! {
                 biased;
@@ -170,7 +192,13 @@ impl Server {
                 _ = served => {}
             }
         });
-        self.running = Some(RunningServer { node, alive, accept, crashed, _drain: drain });
+        self.running = Some(RunningServer {
+            node,
+            alive,
+            accept,
+            crashed,
+            _drain: drain,
+        });
         Ok(())
     }
 
@@ -194,7 +222,9 @@ impl Server {
 
     /// Crashes the server: it stops communicating at once, and its disk loses unflushed writes.
     pub fn crash(&mut self, network: &Network) {
-        let Some(running) = self.running.take() else { return };
+        let Some(running) = self.running.take() else {
+            return;
+        };
         network.close(self.id);
         self.disk.crash();
         running.crashed.send_replace(false);

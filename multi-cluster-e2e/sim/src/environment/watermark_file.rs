@@ -24,7 +24,12 @@ pub(super) struct FileContent {
 impl FileContent {
     pub(super) fn new(defect: Option<Defect>) -> Self {
         let frozen = defect.is_some_and(Defect::loses_data);
-        Self { exists: false, frozen, synced: BTreeMap::new(), unsynced: Vec::new() }
+        Self {
+            exists: false,
+            frozen,
+            synced: BTreeMap::new(),
+            unsynced: Vec::new(),
+        }
     }
 
     pub(super) fn open(&mut self, create: bool) -> io::Result<()> {
@@ -44,7 +49,8 @@ impl FileContent {
                 continue;
             }
             if Some(index) == last && random.permille(300) {
-                let written = usize::try_from(random.number(0, bytes.len() as u64)).unwrap_or_default();
+                let written =
+                    usize::try_from(random.number(0, bytes.len() as u64)).unwrap_or_default();
                 let previous = self.synced.get(&offset).cloned().unwrap_or_default();
                 for (index, byte) in bytes.iter_mut().enumerate().skip(written) {
                     *byte = previous.get(index).copied().unwrap_or_default();
@@ -55,7 +61,12 @@ impl FileContent {
     }
 
     fn read(&self, bytes: &mut [u8], offset: u64) -> io::Result<()> {
-        let unsynced = self.unsynced.iter().rev().find(|(at, _)| *at == offset).map(|(_, found)| found);
+        let unsynced = self
+            .unsynced
+            .iter()
+            .rev()
+            .find(|(at, _)| *at == offset)
+            .map(|(_, found)| found);
         let found = unsynced.or_else(|| self.synced.get(&offset));
         let found = found.filter(|found| found.len() >= bytes.len());
         let found = found.ok_or(io::ErrorKind::UnexpectedEof)?;

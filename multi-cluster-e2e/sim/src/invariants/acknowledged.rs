@@ -23,11 +23,16 @@ pub fn export(
         return Ok(());
     }
     committed(history, revision, text, |command| match command {
-        Command::RemoveExport { cluster: owner, service: removed, generation: given, .. } => {
-            owner == cluster && removed == service && *given == generation
-        }
+        Command::RemoveExport {
+            cluster: owner,
+            service: removed,
+            generation: given,
+            ..
+        } => owner == cluster && removed == service && *given == generation,
         _ => command.export().is_some_and(|export| {
-            &export.cluster == cluster && &export.service == service && export.generation == generation
+            &export.cluster == cluster
+                && &export.service == service
+                && export.generation == generation
         }),
     })
 }
@@ -50,7 +55,9 @@ fn committed(
 ) -> Result<(), Violation> {
     let accepted = history.log.range(..=revision.0).rev().any(|(_, entry)| {
         let commands = entry.batch.iter().flat_map(|batch| &batch.commands);
-        commands.zip(&entry.outcomes).any(|(command, outcome)| outcome.is_ok() && matches(command))
+        commands
+            .zip(&entry.outcomes)
+            .any(|(command, outcome)| outcome.is_ok() && matches(command))
     });
     if !accepted {
         let what = format!("{text} was acknowledged, but no revision up to {revision} contains it");

@@ -8,6 +8,9 @@ use super::{Property, Violation};
 pub fn state(state: &State) -> Result<(), Violation> {
     match state.violations().first() {
         None => Ok(()),
-        Some(problem) => Err(Violation::of(Property::Catalog, format!("at {}: {problem}", state.revision()))),
+        Some(problem) => Err(Violation::of(
+            Property::Catalog,
+            format!("at {}: {problem}", state.revision()),
+        )),
     }
 }

@@ -10,7 +10,9 @@ use crate::oracle::Entry;
 
 /// Checks a new entry. `before` is the state before it.
 pub fn entry(before: Option<&State>, revision: Revision, entry: &Entry) -> Result<(), Violation> {
-    let Some(batch) = &entry.batch else { return Ok(()) };
+    let Some(batch) = &entry.batch else {
+        return Ok(());
+    };
     let mut holders: BTreeMap<ClusterId, Held> = before.map(holders).unwrap_or_default();
     for (command, outcome) in batch.commands.iter().zip(&entry.outcomes) {
         if outcome.is_err() {
@@ -20,11 +22,21 @@ pub fn entry(before: Option<&State>, revision: Revision, entry: &Entry) -> Resul
             Command::RegisterCluster(registration) | Command::OpenSession { registration, .. } => {
                 (&registration.cluster, &registration.instance)
             }
-            Command::RenewLease { cluster, instance, .. } => (cluster, instance),
-            Command::PutExport { instance, export, .. } => (&export.cluster, instance),
-            Command::PatchExport { instance, patch, .. } => (&patch.export.cluster, instance),
-            Command::RemoveExport { cluster, instance, .. }
-            | Command::PutBundle { cluster, instance, .. } => (cluster, instance),
+            Command::RenewLease {
+                cluster, instance, ..
+            } => (cluster, instance),
+            Command::PutExport {
+                instance, export, ..
+            } => (&export.cluster, instance),
+            Command::PatchExport {
+                instance, patch, ..
+            } => (&patch.export.cluster, instance),
+            Command::RemoveExport {
+                cluster, instance, ..
+            }
+            | Command::PutBundle {
+                cluster, instance, ..
+            } => (cluster, instance),
             Command::ExpireLeases => {
                 holders.retain(|_, held| held.until > entry.state.now());
                 continue;
@@ -44,7 +56,13 @@ pub fn entry(before: Option<&State>, revision: Revision, entry: &Entry) -> Resul
             Command::RegisterCluster(_) | Command::OpenSession { .. } | Command::RenewLease { .. }
         ) {
             // The lease lasts at least until the end of this batch.
-            holders.insert(cluster.clone(), Held { by: sender.clone(), until: UnixMillis(u64::MAX) });
+            holders.insert(
+                cluster.clone(),
+                Held {
+                    by: sender.clone(),
+                    until: UnixMillis(u64::MAX),
+                },
+            );
         }
     }
     Ok(())
@@ -58,9 +76,13 @@ struct Held {
 
 fn holders(state: &State) -> BTreeMap<ClusterId, Held> {
     let held = |cluster: &federation_model::Cluster| match &cluster.lease {
-        Lease::Held { instance, until } => {
-            Some((cluster.id.clone(), Held { by: instance.clone(), until: *until }))
-        }
+        Lease::Held { instance, until } => Some((
+            cluster.id.clone(),
+            Held {
+                by: instance.clone(),
+                until: *until,
+            },
+        )),
         Lease::Expired { .. } => None,
     };
     state.clusters().filter_map(held).collect()

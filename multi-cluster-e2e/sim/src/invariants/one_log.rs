@@ -17,7 +17,10 @@ pub fn is_known(
     state: &State,
 ) -> Result<bool, Violation> {
     let Some(entry) = history.log.get(&revision.0) else {
-        let next = history.log.last_key_value().map_or(revision.0, |(last, _)| last + 1);
+        let next = history
+            .log
+            .last_key_value()
+            .map_or(revision.0, |(last, _)| last + 1);
         if revision.0 == next {
             return Ok(false);
         }
@@ -46,7 +49,11 @@ pub fn snapshot(history: &History, server: u64, state: &State) -> Result<(), Vio
     match history.log.get(&revision.0) {
         Some(entry) if *entry.state == *state => Ok(()),
         found => {
-            let what = if found.is_some() { "differs from the log" } else { "is not in the log" };
+            let what = if found.is_some() {
+                "differs from the log"
+            } else {
+                "is not in the log"
+            };
             let text = format!("the snapshot of {revision} at server {server} {what}");
             Err(Violation::of(Property::OneLog, text))
         }

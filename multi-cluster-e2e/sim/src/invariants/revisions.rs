@@ -7,7 +7,12 @@ use super::{Property, Violation};
 use crate::oracle::History;
 
 /// Checks an entry or a snapshot that a server applied.
-pub fn applied(history: &mut History, server: u64, start: u64, revision: Revision) -> Result<(), Violation> {
+pub fn applied(
+    history: &mut History,
+    server: u64,
+    start: u64,
+    revision: Revision,
+) -> Result<(), Violation> {
     let before = history.applied.insert((server, start), revision.0);
     match before {
         Some(before) if before >= revision.0 => {

@@ -14,8 +14,16 @@ pub fn view(
     viewer: &ClusterId,
     view: &FederationView,
 ) -> Result<(), Violation> {
-    for export in view.exports.values().flat_map(|exporters| exporters.values()) {
-        let key = (export.service.clone(), export.cluster.clone(), version(export));
+    for export in view
+        .exports
+        .values()
+        .flat_map(|exporters| exporters.values())
+    {
+        let key = (
+            export.service.clone(),
+            export.cluster.clone(),
+            version(export),
+        );
         let allowed = match history.scopes.get(&key) {
             _ if &export.cluster == viewer => true,
             Some(ExportScope::All) => true,

@@ -20,9 +20,18 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub async fn check(simulation: &Simulation) -> Result<(), Violation> {
     let violation = |what| Err(Violation::of(Property::Stable, what));
     let nodes: Vec<_> = simulation.nodes().values().cloned().collect();
-    let term = || nodes.iter().map(|node| node.leadership().borrow().term).max().unwrap_or(0);
+    let term = || {
+        nodes
+            .iter()
+            .map(|node| node.leadership().borrow().term)
+            .max()
+            .unwrap_or(0)
+    };
     let (first_term, started) = (term(), Instant::now());
-    let writes = nodes.iter().zip(simulation.clusters().into_iter().cycle()).cycle();
+    let writes = nodes
+        .iter()
+        .zip(simulation.clusters().into_iter().cycle())
+        .cycle();
     for (node, cluster) in writes {
         if started.elapsed() >= DURATION {
             break;
@@ -34,17 +43,29 @@ pub async fn check(simulation: &Simulation) -> Result<(), Violation> {
             by: None,
         };
         if let Err(error) = node.propose(vec![token]).await {
-            return violation(format!("a write through server {} failed: {error}", node.id()));
+            return violation(format!(
+                "a write through server {} failed: {error}",
+                node.id()
+            ));
         }
         if term() != first_term {
-            return violation(format!("term {} follows term {first_term} without a fault", term()));
+            return violation(format!(
+                "term {} follows term {first_term} without a fault",
+                term()
+            ));
         }
         sleep(PAUSE).await;
     }
     let history = simulation.oracle.history();
-    let mut clusters = history.log.values().flat_map(|entry| entry.state.clusters());
+    let mut clusters = history
+        .log
+        .values()
+        .flat_map(|entry| entry.state.clusters());
     match clusters.find(|cluster| !cluster.lease.is_held()) {
-        Some(cluster) => violation(format!("the lease of {} expired without a fault", cluster.id)),
+        Some(cluster) => violation(format!(
+            "the lease of {} expired without a fault",
+            cluster.id
+        )),
         None => Ok(()),
     }
 }

@@ -3,7 +3,9 @@
 //! Two values may be older, because changes of them are not sent: the expiry of a lease, and the generation
 //! of an export that was published again without changes.
 
-use federation_model::{Cluster, ClusterId, Export, FederationView, Generation, Lease, State, UnixMillis};
+use federation_model::{
+    Cluster, ClusterId, Export, FederationView, Generation, Lease, State, UnixMillis,
+};
 
 use super::{Property, Violation};
 use crate::oracle::History;
@@ -19,7 +21,10 @@ pub fn view(
         Some(entry) => expected(&entry.state, viewer),
         None if view.revision.0 == 0 => FederationView::default(),
         None => {
-            let what = format!("{agent} sees revision {}, which no server has applied", view.revision);
+            let what = format!(
+                "{agent} sees revision {}, which no server has applied",
+                view.revision
+            );
             return Err(Violation::of(Property::Views, what));
         }
     };
@@ -49,11 +54,19 @@ pub fn expected(state: &State, viewer: &ClusterId) -> FederationView {
 /// Describes the first difference between two views.
 #[must_use]
 pub fn difference(expected: &FederationView, found: &FederationView) -> Option<String> {
-    fn differs<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, found: &T) -> Option<String> {
+    fn differs<T: PartialEq + std::fmt::Debug>(
+        what: &str,
+        expected: &T,
+        found: &T,
+    ) -> Option<String> {
         (expected != found).then(|| format!("{what} {found:?} instead of {expected:?}"))
     }
     if exports(expected) != exports(found) {
-        return Some(format!("exports {:?} instead of {:?}", versions(found), versions(expected)));
+        return Some(format!(
+            "exports {:?} instead of {:?}",
+            versions(found),
+            versions(expected)
+        ));
     }
     differs("clusters", &clusters(expected), &clusters(found))
         .or_else(|| differs("bundles", &expected.bundles, &found.bundles))
@@ -62,8 +75,17 @@ pub fn difference(expected: &FederationView, found: &FederationView) -> Option<S
 }
 
 fn versions(view: &FederationView) -> Vec<(String, u64)> {
-    let all = view.exports.values().flat_map(|exporters| exporters.values());
-    all.map(|e| (format!("{} from {}", e.service, e.cluster), crate::agent::version(e))).collect()
+    let all = view
+        .exports
+        .values()
+        .flat_map(|exporters| exporters.values());
+    all.map(|e| {
+        (
+            format!("{} from {}", e.service, e.cluster),
+            crate::agent::version(e),
+        )
+    })
+    .collect()
 }
 
 /// The clusters without the expiry of their leases.
@@ -79,6 +101,13 @@ fn clusters(view: &FederationView) -> Vec<Cluster> {
 
 /// The exports without their generations.
 fn exports(view: &FederationView) -> Vec<Export> {
-    let all = view.exports.values().flat_map(|exporters| exporters.values());
-    all.map(|export| Export { generation: Generation(0), ..Export::clone(export) }).collect()
+    let all = view
+        .exports
+        .values()
+        .flat_map(|exporters| exporters.values());
+    all.map(|export| Export {
+        generation: Generation(0),
+        ..Export::clone(export)
+    })
+    .collect()
 }

@@ -12,13 +12,22 @@ pub fn state(history: &mut History, state: &State) -> Result<(), Violation> {
         match history.vips.get(service) {
             Some(before) if before == vip => {}
             Some(before) => {
-                let what = format!("the VIP of {service} moved from {} to {} at {at}", before.v4, vip.v4);
+                let what = format!(
+                    "the VIP of {service} moved from {} to {} at {at}",
+                    before.v4, vip.v4
+                );
                 return Err(Violation::of(Property::Vips, what));
             }
             None => {
-                let taken = history.vips.iter().find(|(_, other)| other.v4 == vip.v4 || other.v6 == vip.v6);
+                let taken = history
+                    .vips
+                    .iter()
+                    .find(|(_, other)| other.v4 == vip.v4 || other.v6 == vip.v6);
                 if let Some((owner, _)) = taken {
-                    let what = format!("{service} got {} at {at}, which is the VIP of {owner}", vip.v4);
+                    let what = format!(
+                        "{service} got {} at {at}, which is the VIP of {owner}",
+                        vip.v4
+                    );
                     return Err(Violation::of(Property::Vips, what));
                 }
                 history.vips.insert(service.clone(), *vip);

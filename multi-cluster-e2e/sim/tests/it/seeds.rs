@@ -16,8 +16,14 @@ const SEEDS: u64 = 40;
 const DEFECT_SEEDS: u64 = 200;
 
 fn simulate(arguments: &[&str]) -> (bool, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_isthmus-sim")).args(arguments).output().unwrap();
-    (output.status.success(), String::from_utf8(output.stdout).unwrap())
+    let output = Command::new(env!("CARGO_BIN_EXE_isthmus-sim"))
+        .args(arguments)
+        .output()
+        .unwrap();
+    (
+        output.status.success(),
+        String::from_utf8(output.stdout).unwrap(),
+    )
 }
 
 fn run(seed: u64, defect: Option<Defect>) -> Option<Report> {
@@ -31,7 +37,9 @@ fn run(seed: u64, defect: Option<Defect>) -> Option<Report> {
 #[test]
 fn all_properties_hold_for_every_seed() {
     let mut distances = (0..SEEDS).filter_map(|seed| Plan::of(seed).distance);
-    assert!(distances.any(|distance| distance.round_trip.as_millis() == 400 && distance.lost == 30));
+    assert!(
+        distances.any(|distance| distance.round_trip.as_millis() == 400 && distance.lost == 30)
+    );
     let (passed, output) = simulate(&["--seeds", &SEEDS.to_string()]);
     assert!(passed, "{output}");
     assert!(output.contains("all properties held"), "{output}");
@@ -52,7 +60,11 @@ fn runs_of_a_seed_are_identical() {
     for seed in 0..4 {
         let (first, second) = (run(seed, None).unwrap(), run(seed, None).unwrap());
         assert!(first.events > 100, "seed {seed}: {} events", first.events);
-        assert_eq!((first.trace, first.events), (second.trace, second.events), "seed {seed}");
+        assert_eq!(
+            (first.trace, first.events),
+            (second.trace, second.events),
+            "seed {seed}"
+        );
         traces.push(first.trace);
     }
     traces.sort_unstable();
@@ -64,12 +76,19 @@ fn runs_of_a_seed_are_identical() {
 /// also appear as [`Property::NoFailure`].
 fn violated_by(defect: Defect) -> &'static [Property] {
     match defect {
-        Defect::LeaderAcknowledgesEarly | Defect::FollowerAcknowledgesEarly | Defect::LostDataTakesPart => {
-            &[Property::OneLog, Property::Acknowledged, Property::NoFailure]
-        }
-        Defect::VoteNotWritten => {
-            &[Property::OneLog, Property::Acknowledged, Property::Restarts, Property::NoFailure]
-        }
+        Defect::LeaderAcknowledgesEarly
+        | Defect::FollowerAcknowledgesEarly
+        | Defect::LostDataTakesPart => &[
+            Property::OneLog,
+            Property::Acknowledged,
+            Property::NoFailure,
+        ],
+        Defect::VoteNotWritten => &[
+            Property::OneLog,
+            Property::Acknowledged,
+            Property::Restarts,
+            Property::NoFailure,
+        ],
         Defect::NoFencing => &[Property::Fencing],
         Defect::VipGivenAgain => &[Property::Vips, Property::Catalog],
         Defect::ChangeForgotten => &[Property::Views],
@@ -94,9 +113,12 @@ fn find(defect: Defect) {
     let first = first_seed(defect);
     let found = (first..first + DEFECT_SEEDS).find_map(|seed| {
         let violation = run(seed, Some(defect))?.violation?;
-        violated_by(defect).contains(&violation.property).then_some((seed, violation))
+        violated_by(defect)
+            .contains(&violation.property)
+            .then_some((seed, violation))
     });
-    let (seed, violation) = found.unwrap_or_else(|| panic!("{DEFECT_SEEDS} seeds did not find {defect:?}"));
+    let (seed, violation) =
+        found.unwrap_or_else(|| panic!("{DEFECT_SEEDS} seeds did not find {defect:?}"));
     println!("{}: seed {seed}, {violation}", defect.name());
 }
 
@@ -104,7 +126,8 @@ fn find(defect: Defect) {
 fn simulation_finds_every_planted_defect() {
     let next = AtomicUsize::new(0);
     let work = || {
-        while let Some(defect) = Defect::value_variants().get(next.fetch_add(1, Ordering::Relaxed)) {
+        while let Some(defect) = Defect::value_variants().get(next.fetch_add(1, Ordering::Relaxed))
+        {
             find(*defect);
         }
     };

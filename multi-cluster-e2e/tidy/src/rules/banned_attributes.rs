@@ -5,7 +5,11 @@ use crate::repository::TextFile;
 
 /// Text of an attribute, paths that may use it, and what to do instead. `concat!` keeps this file from matching.
 const BANNED: [(&str, &[&str], &str); 3] = [
-    (concat!("#[", "ignore"), &[], "a test that does not run proves nothing: repair or delete it"),
+    (
+        concat!("#[", "ignore"),
+        &[],
+        "a test that does not run proves nothing: repair or delete it",
+    ),
     (
         concat!("#[tokio", "::main"),
         &["multi-cluster-e2e/", "federation/cli/"],
@@ -23,7 +27,10 @@ const BANNED: [(&str, &[&str], &str); 3] = [
 pub fn problems(files: &[TextFile]) -> Vec<Problem> {
     let mut problems = Vec::new();
     for file in files.iter().filter(|file| file.is_rust_source()) {
-        for (number, line) in file.lines().filter(|(_, line)| !line.trim_start().starts_with("//")) {
+        for (number, line) in file
+            .lines()
+            .filter(|(_, line)| !line.trim_start().starts_with("//"))
+        {
             let banned = BANNED.iter().filter(|(attribute, allowed, _)| {
                 line.contains(attribute) && !allowed.iter().any(|path| file.path.starts_with(path))
             });
@@ -50,7 +57,11 @@ mod tests {
                 "{attribute}"
             );
             for path in allowed {
-                let path = if path.ends_with(".rs") { (*path).to_owned() } else { format!("{path}src/a.rs") };
+                let path = if path.ends_with(".rs") {
+                    (*path).to_owned()
+                } else {
+                    format!("{path}src/a.rs")
+                };
                 assert_eq!(problems(&[TextFile::sample(&path, &text)]), []);
             }
         }

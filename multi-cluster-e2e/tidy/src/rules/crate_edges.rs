@@ -11,8 +11,24 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("federation-trust", &["federation-model"]),
     ("federation-api", &["federation-model"]),
     ("federation-kit", &[]),
-    ("federation-raft", &["federation-api", "federation-kit", "federation-model", "federation-trust"]),
-    ("federation-client", &["federation-api", "federation-kit", "federation-model", "federation-trust"]),
+    (
+        "federation-raft",
+        &[
+            "federation-api",
+            "federation-kit",
+            "federation-model",
+            "federation-trust",
+        ],
+    ),
+    (
+        "federation-client",
+        &[
+            "federation-api",
+            "federation-kit",
+            "federation-model",
+            "federation-trust",
+        ],
+    ),
     (
         "federation-server",
         &[
@@ -44,21 +60,66 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("agent-policy", &["agent-data-plane", "federation-model"]),
-    ("agent-ir", &["agent-data-plane", "agent-policy", "federation-model"]),
-    ("agent-ambient", &["agent-data-plane", "agent-ir", "agent-policy", "federation-model"]),
-    ("agent-objects", &["agent-data-plane", "agent-policy", "federation-model"]),
+    (
+        "agent-ir",
+        &["agent-data-plane", "agent-policy", "federation-model"],
+    ),
+    (
+        "agent-ambient",
+        &[
+            "agent-data-plane",
+            "agent-ir",
+            "agent-policy",
+            "federation-model",
+        ],
+    ),
+    (
+        "agent-objects",
+        &["agent-data-plane", "agent-policy", "federation-model"],
+    ),
     ("agent-inject", &["agent-data-plane", "federation-model"]),
-    ("agent-manifests", &["agent-objects", "agent-policy", "agent-translate", "federation-trust"]),
+    (
+        "agent-manifests",
+        &[
+            "agent-objects",
+            "agent-policy",
+            "agent-translate",
+            "federation-trust",
+        ],
+    ),
     ("agent-data-plane", &["federation-model"]),
-    ("agent-api", &["agent-data-plane", "federation-api", "federation-model"]),
-    ("agent-exports", &["agent-data-plane", "agent-ir", "agent-objects", "federation-model"]),
+    (
+        "agent-api",
+        &["agent-data-plane", "federation-api", "federation-model"],
+    ),
+    (
+        "agent-exports",
+        &[
+            "agent-data-plane",
+            "agent-ir",
+            "agent-objects",
+            "federation-model",
+        ],
+    ),
     (
         "agent-imports",
-        &["agent-data-plane", "agent-exports", "agent-ir", "agent-objects", "federation-model"],
+        &[
+            "agent-data-plane",
+            "agent-exports",
+            "agent-ir",
+            "agent-objects",
+            "federation-model",
+        ],
     ),
     (
         "agent-mcs",
-        &["agent-data-plane", "agent-exports", "agent-imports", "agent-objects", "federation-model"],
+        &[
+            "agent-data-plane",
+            "agent-exports",
+            "agent-imports",
+            "agent-objects",
+            "federation-model",
+        ],
     ),
     (
         "agent-translate",
@@ -72,7 +133,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "federation-model",
         ],
     ),
-    ("agent-dns", &["agent-ir", "federation-kit", "federation-model"]),
+    (
+        "agent-dns",
+        &["agent-ir", "federation-kit", "federation-model"],
+    ),
     ("agent-envoy-api", &[]),
     (
         "agent-xds",
@@ -127,7 +191,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "federation-trust",
         ],
     ),
-    ("east-west-gateway-route", &["agent-data-plane", "federation-model"]),
+    (
+        "east-west-gateway-route",
+        &["agent-data-plane", "federation-model"],
+    ),
     (
         "east-west-gateway-data-path",
         &[
@@ -174,8 +241,11 @@ const END_TO_END: &str = "multi-cluster-e2e-";
 const FEATURES: &str = "multi-cluster-e2e-features";
 
 /// Third-party crates that only one crate of the workspace may use.
-const CONFINED: [(&str, &str); 3] =
-    [("openraft", "federation-raft"), ("sled", "federation-raft"), ("kube", "agent-kubernetes")];
+const CONFINED: [(&str, &str); 3] = [
+    ("openraft", "federation-raft"),
+    ("sled", "federation-raft"),
+    ("kube", "agent-kubernetes"),
+];
 
 /// Dependencies that are not allowed, including those of tests.
 #[must_use]
@@ -189,22 +259,35 @@ pub fn problems(members: &[Member]) -> Vec<Problem> {
                 && ![*owner, FEATURES].contains(&member.name.as_str())
                 && !(member.name.starts_with(END_TO_END) && *confined == "kube")
             {
-                problems.push(Problem::new(&member.name, format!("only {owner} may depend on {confined}")));
+                problems.push(Problem::new(
+                    &member.name,
+                    format!("only {owner} may depend on {confined}"),
+                ));
             }
             if !workspace.contains(name.as_str()) {
                 continue;
             }
             if name.starts_with(END_TO_END) && !member.name.starts_with(END_TO_END) {
-                problems
-                    .push(Problem::new(&member.name, format!("only end-to-end tests may depend on {name}")));
+                problems.push(Problem::new(
+                    &member.name,
+                    format!("only end-to-end tests may depend on {name}"),
+                ));
             } else if !member.name.starts_with(END_TO_END)
-                && !allowed.get(member.name.as_str()).is_some_and(|may| may.contains(&name.as_str()))
+                && !allowed
+                    .get(member.name.as_str())
+                    .is_some_and(|may| may.contains(&name.as_str()))
             {
-                problems.push(Problem::new(&member.name, format!("may not depend on {name}")));
+                problems.push(Problem::new(
+                    &member.name,
+                    format!("may not depend on {name}"),
+                ));
             }
         }
         if !member.name.starts_with(END_TO_END) && !allowed.contains_key(member.name.as_str()) {
-            problems.push(Problem::new(&member.name, "is missing in the list of allowed dependencies"));
+            problems.push(Problem::new(
+                &member.name,
+                "is missing in the list of allowed dependencies",
+            ));
         }
     }
     problems

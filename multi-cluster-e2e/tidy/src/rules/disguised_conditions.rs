@@ -6,18 +6,25 @@ use crate::Problem;
 use crate::repository::TextFile;
 
 /// Calls that hide a condition. `concat!` keeps this file from matching.
-const FORMS: [&str; 3] =
-    [concat!(".filter", "(|_|"), concat!(".take_while", "(|_|"), concat!(".then_some", "(())")];
+const FORMS: [&str; 3] = [
+    concat!(".filter", "(|_|"),
+    concat!(".take_while", "(|_|"),
+    concat!(".then_some", "(())"),
+];
 
 /// Lines outside comments with a call that hides a condition.
 #[must_use]
 pub fn problems(files: &[TextFile]) -> Vec<Problem> {
     let mut problems = Vec::new();
     for file in files.iter().filter(|file| file.is_rust_source()) {
-        for (number, line) in file.lines().filter(|(_, line)| !line.trim_start().starts_with("//")) {
+        for (number, line) in file
+            .lines()
+            .filter(|(_, line)| !line.trim_start().starts_with("//"))
+        {
             for form in FORMS.iter().filter(|form| line.contains(*form)) {
-                let message =
-                    format!("`{form}` hides a condition: use `if`, an early return or a match guard");
+                let message = format!(
+                    "`{form}` hides a condition: use `if`, an early return or a match guard"
+                );
                 problems.push(Problem::in_line(&file.path, number, message));
             }
         }
@@ -34,7 +41,11 @@ mod tests {
         for form in FORMS {
             let text = format!("// a{form}\na{form}");
             let found = problems(&[TextFile::sample("a/src/lib.rs", &text)]);
-            assert_eq!(found.iter().map(|problem| problem.line).collect::<Vec<_>>(), [Some(2)], "{form}");
+            assert_eq!(
+                found.iter().map(|problem| problem.line).collect::<Vec<_>>(),
+                [Some(2)],
+                "{form}"
+            );
             assert_eq!(problems(&[TextFile::sample("a/src/gen/a.rs", &text)]), []);
         }
     }

@@ -25,11 +25,16 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             let found = PREFIXES.iter().filter(|prefix| {
                 line.match_indices(**prefix).any(|(at, _)| {
                     let continues = |c: char| c.is_alphanumeric() || "_-.}~".contains(c);
-                    line.get(..at).is_some_and(|before| !before.ends_with(continues))
+                    line.get(..at)
+                        .is_some_and(|before| !before.ends_with(continues))
                 })
             });
             problems.extend(found.map(|prefix| {
-                Problem::in_line(&file.path, number, format!("`{prefix}` exists on one machine only"))
+                Problem::in_line(
+                    &file.path,
+                    number,
+                    format!("`{prefix}` exists on one machine only"),
+                )
             }));
         }
     }
@@ -45,6 +50,9 @@ mod tests {
         let prefix = PREFIXES[0];
         let text = format!("see {prefix}notes.md\nhttps://example.org{prefix}x\n");
         let found = problems(&[TextFile::sample("README.md", &text)]);
-        assert_eq!(found.iter().map(|problem| problem.line).collect::<Vec<_>>(), [Some(1)]);
+        assert_eq!(
+            found.iter().map(|problem| problem.line).collect::<Vec<_>>(),
+            [Some(1)]
+        );
     }
 }

@@ -19,8 +19,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
     for file in files {
         let is_manifest = file.path.ends_with("Cargo.toml");
         if is_manifest && file.text.lines().any(|line| line.trim() == "[features]") {
-            let what =
-                "has features, which Cargo enables in every program of the workspace; use a crate of its own";
+            let what = "has features, which Cargo enables in every program of the workspace; use a crate of its own";
             problems.push(Problem::new(&file.path, what));
         }
         if file.is_rust_source() && !file.path.starts_with(SIMULATION) && file.text.contains(HOOK) {
@@ -38,10 +37,27 @@ mod tests {
     #[test]
     fn features_and_hooks_are_found() {
         let manifest = |text| TextFile::sample("federation/raft/Cargo.toml", text);
-        assert_eq!(problems(&[manifest("[features]\nsimulation = []\n")]).len(), 1);
-        assert_eq!(problems(&[manifest("[dependencies]\ntokio = { features = [\"rt\"] }\n")]), []);
+        assert_eq!(
+            problems(&[manifest("[features]\nsimulation = []\n")]).len(),
+            1
+        );
+        assert_eq!(
+            problems(&[manifest(
+                "[dependencies]\ntokio = { features = [\"rt\"] }\n"
+            )]),
+            []
+        );
 
-        assert_eq!(problems(&[TextFile::sample("federation/server/src/app.rs", HOOK)]).len(), 1);
-        assert_eq!(problems(&[TextFile::sample("multi-cluster-e2e/sim/src/oracle.rs", HOOK)]), []);
+        assert_eq!(
+            problems(&[TextFile::sample("federation/server/src/app.rs", HOOK)]).len(),
+            1
+        );
+        assert_eq!(
+            problems(&[TextFile::sample(
+                "multi-cluster-e2e/sim/src/oracle.rs",
+                HOOK
+            )]),
+            []
+        );
     }
 }

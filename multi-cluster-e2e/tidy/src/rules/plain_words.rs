@@ -38,15 +38,27 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
     for file in files.iter().filter(|file| {
         !file.is_generated() && !file.path.ends_with("LICENSE") && !file.path.ends_with(".lock")
     }) {
-        for (number, line) in file.lines().filter(|(_, line)| !line.trim_start().starts_with("#[serde(")) {
+        for (number, line) in file
+            .lines()
+            .filter(|(_, line)| !line.trim_start().starts_with("#[serde("))
+        {
             let found = REJECTED.iter().filter(|word| contains_word(line, word));
             problems.extend(found.map(|word| {
-                Problem::in_line(&file.path, number, format!("`{word}`: name the component or the role"))
+                Problem::in_line(
+                    &file.path,
+                    number,
+                    format!("`{word}`: name the component or the role"),
+                )
             }));
             let lower = line.to_ascii_lowercase();
-            problems.extend(REPLACED.iter().filter(|(text, _)| lower.contains(text)).map(|(text, term)| {
-                Problem::in_line(&file.path, number, format!("`{text}`: write `{term}`"))
-            }));
+            problems.extend(
+                REPLACED
+                    .iter()
+                    .filter(|(text, _)| lower.contains(text))
+                    .map(|(text, term)| {
+                        Problem::in_line(&file.path, number, format!("`{text}`: write `{term}`"))
+                    }),
+            );
         }
     }
     problems
@@ -55,15 +67,21 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
 /// Whether `line` contains `word` in any case. Words end at `_`, and where an identifier in camel case goes on with a
 /// capital letter.
 fn contains_word(line: &str, word: &str) -> bool {
-    line.to_ascii_lowercase().match_indices(word).any(|(start, _)| {
-        let Some((before, rest)) = line.split_at_checked(start) else { return false };
-        let Some((found, after)) = rest.split_at_checked(word.len()) else { return false };
-        let starts_word = !before.ends_with(char::is_alphabetic)
-            || (before.ends_with(char::is_lowercase) && found.starts_with(char::is_uppercase));
-        let ends_word = !after.starts_with(char::is_alphabetic)
-            || (found.ends_with(char::is_lowercase) && after.starts_with(char::is_uppercase));
-        starts_word && ends_word
-    })
+    line.to_ascii_lowercase()
+        .match_indices(word)
+        .any(|(start, _)| {
+            let Some((before, rest)) = line.split_at_checked(start) else {
+                return false;
+            };
+            let Some((found, after)) = rest.split_at_checked(word.len()) else {
+                return false;
+            };
+            let starts_word = !before.ends_with(char::is_alphabetic)
+                || (before.ends_with(char::is_lowercase) && found.starts_with(char::is_uppercase));
+            let ends_word = !after.starts_with(char::is_alphabetic)
+                || (found.ends_with(char::is_lowercase) && after.starts_with(char::is_uppercase));
+            starts_word && ends_word
+        })
 }
 
 #[cfg(test)]
@@ -84,7 +102,11 @@ mod tests {
             format!("{}rules.", REPLACED[0].0.to_uppercase()),
         ] {
             let found = problems(&[TextFile::sample("docs/a.md", &format!("# Title\n{line}\n"))]);
-            assert_eq!(found.iter().map(|problem| problem.line).collect::<Vec<_>>(), [Some(2)], "{line}");
+            assert_eq!(
+                found.iter().map(|problem| problem.line).collect::<Vec<_>>(),
+                [Some(2)],
+                "{line}"
+            );
         }
     }
 

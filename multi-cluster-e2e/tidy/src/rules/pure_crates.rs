@@ -47,13 +47,23 @@ const IMPURE: [&str; 15] = [
 #[must_use]
 pub fn problems(members: &[Member], root: &Path) -> Vec<Problem> {
     let mut problems = Vec::new();
-    for member in members.iter().filter(|member| PURE.contains(&member.name.as_str())) {
+    for member in members
+        .iter()
+        .filter(|member| PURE.contains(&member.name.as_str()))
+    {
         let impure = IMPURE.iter().filter(|name| member.linked.contains(**name));
-        problems.extend(impure.map(|name| Problem::new(&member.name, format!("is pure, but links {name}"))));
-        let lists = root.join(&member.directory).join(".clippy.toml").read_link();
+        problems.extend(
+            impure.map(|name| Problem::new(&member.name, format!("is pure, but links {name}"))),
+        );
+        let lists = root
+            .join(&member.directory)
+            .join(".clippy.toml")
+            .read_link();
         if !lists.is_ok_and(|target| target.ends_with(".clippy-pure.toml")) {
-            problems
-                .push(Problem::new(&member.name, "is pure: link its `.clippy.toml` to `.clippy-pure.toml`"));
+            problems.push(Problem::new(
+                &member.name,
+                "is pure: link its `.clippy.toml` to `.clippy-pure.toml`",
+            ));
         }
     }
     problems
@@ -65,9 +75,15 @@ mod tests {
 
     #[test]
     fn linked_runtimes_and_missing_clippy_lists_are_found() {
-        let mut member = Member { directory: "agent/imports".to_owned(), ..Member::sample("agent-imports") };
+        let mut member = Member {
+            directory: "agent/imports".to_owned(),
+            ..Member::sample("agent-imports")
+        };
         member.dev_dependencies.insert("tokio".to_owned());
-        assert_eq!(problems(std::slice::from_ref(&member), &crate::repository::root()), []);
+        assert_eq!(
+            problems(std::slice::from_ref(&member), &crate::repository::root()),
+            []
+        );
         member.linked.insert("tokio".to_owned());
         member.directory = "agent/agent".to_owned();
         assert_eq!(problems(&[member], &crate::repository::root()).len(), 2);

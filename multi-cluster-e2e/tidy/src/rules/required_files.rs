@@ -7,13 +7,19 @@ use crate::repository::TextFile;
 const REQUIRED: [(&str, &[&str]); 8] = [
     ("README.md", &["make lab", "make test"]),
     (".ci/run", &["make test"]),
-    ("Makefile", &["lab:", "test:", "bench:", "isthmus-lab check", "--locked"]),
+    (
+        "Makefile",
+        &["lab:", "test:", "bench:", "isthmus-lab check", "--locked"],
+    ),
     ("LICENSE", &["Apache License", "Version 2.0, January 2004"]),
     ("deny.toml", &["[advisories]", "[licenses]", "[sources]"]),
     ("Cargo.toml", &[concat!("unsafe", "_code = \"deny\"")]),
     ("docs/ARCHITECTURE.md", &["# "]),
     // Fails if the generated code differs from the .proto files.
-    ("federation/api/tests/it/generated.rs", &["#[test]", "assert"]),
+    (
+        "federation/api/tests/it/generated.rs",
+        &["#[test]", "assert"],
+    ),
 ];
 
 /// Missing files and texts, and Cargo commands in the Makefile that may change the lock file.
@@ -26,14 +32,23 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             continue;
         };
         let missing = texts.iter().filter(|text| !file.text.contains(**text));
-        problems.extend(missing.map(|text| Problem::new(path, format!("does not contain `{text}`"))));
+        problems
+            .extend(missing.map(|text| Problem::new(path, format!("does not contain `{text}`"))));
     }
-    for (number, line) in files.iter().filter(|file| file.path == "Makefile").flat_map(TextFile::lines) {
+    for (number, line) in files
+        .iter()
+        .filter(|file| file.path == "Makefile")
+        .flat_map(TextFile::lines)
+    {
         let builds = ["build", "test", "clippy", "run", "bench"]
             .iter()
             .any(|verb| line.contains(&format!("$(CARGO) {verb}")));
         if builds && !line.contains("--locked") {
-            problems.push(Problem::in_line("Makefile", number, "add --locked to this cargo command"));
+            problems.push(Problem::in_line(
+                "Makefile",
+                number,
+                "add --locked to this cargo command",
+            ));
         }
     }
     problems
@@ -45,8 +60,10 @@ mod tests {
 
     #[test]
     fn missing_files_missing_texts_and_unlocked_builds_are_found() {
-        let mut files: Vec<TextFile> =
-            REQUIRED.iter().map(|(path, texts)| TextFile::sample(path, &texts.join("\n"))).collect();
+        let mut files: Vec<TextFile> = REQUIRED
+            .iter()
+            .map(|(path, texts)| TextFile::sample(path, &texts.join("\n")))
+            .collect();
         assert_eq!(problems(&files), []);
         files[0].text = "make lab".to_owned();
         files[2].text.push_str("\n\t$(CARGO) build\n");

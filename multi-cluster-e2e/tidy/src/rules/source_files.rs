@@ -17,7 +17,10 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             problems.push(Problem::new(&file.path, message));
         }
         if file.path.ends_with("/mod.rs") {
-            problems.push(Problem::new(&file.path, "name the file after its module: `x.rs` beside `x/`"));
+            problems.push(Problem::new(
+                &file.path,
+                "name the file after its module: `x.rs` beside `x/`",
+            ));
         }
     }
     problems
@@ -37,7 +40,10 @@ mod tests {
             TextFile::sample("a/src/ok.rs", &"x\n".repeat(MAX_LINES)),
             TextFile::sample("a/tests/support/mod.rs", "x\n"),
         ];
-        let found: Vec<String> = problems(&files).into_iter().map(|problem| problem.location).collect();
+        let found: Vec<String> = problems(&files)
+            .into_iter()
+            .map(|problem| problem.location)
+            .collect();
         assert_eq!(found, ["a/src/long.rs", "a/tests/support/mod.rs"]);
     }
 }

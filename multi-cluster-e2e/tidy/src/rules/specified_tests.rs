@@ -18,12 +18,21 @@ const STEPS: [(&str, &str); 2] = [
 #[must_use]
 pub fn problems(files: &[TextFile]) -> Vec<Problem> {
     let defines = |path: &str, definition: &str| {
-        files.iter().any(|file| file.path == path && file.text.contains(definition))
+        files
+            .iter()
+            .any(|file| file.path == path && file.text.contains(definition))
     };
     let mut problems = Vec::new();
-    let rows = files.iter().filter(|file| file.path == SPECIFICATION).flat_map(TextFile::lines);
+    let rows = files
+        .iter()
+        .filter(|file| file.path == SPECIFICATION)
+        .flat_map(TextFile::lines);
     for (number, row) in rows.filter(|(_, line)| line.starts_with('|')) {
-        let proofs = row.trim_end_matches([' ', '|']).rsplit('|').next().unwrap_or_default();
+        let proofs = row
+            .trim_end_matches([' ', '|'])
+            .rsplit('|')
+            .next()
+            .unwrap_or_default();
         for proof in proofs.split(';') {
             let mut missing = |name: &str, path: &str| {
                 let message = format!("`{name}` does not exist in `{path}`");
@@ -36,7 +45,11 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
                     .filter(|step| !defines(path, &format!("\"{step}\"")))
                     .for_each(|step| missing(step, path));
             }
-            let path = spans.iter().copied().find(|span| span.ends_with(".rs")).unwrap_or("(no path)");
+            let path = spans
+                .iter()
+                .copied()
+                .find(|span| span.ends_with(".rs"))
+                .unwrap_or("(no path)");
             let functions = spans.iter().filter(|span| is_function(span));
             functions
                 .filter(|name| !defines(path, &format!("fn {name}(")))
@@ -47,7 +60,10 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
 }
 
 fn is_function(span: &str) -> bool {
-    span.contains('_') && span.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
+    span.contains('_')
+        && span
+            .chars()
+            .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
 }
 
 #[cfg(test)]

@@ -9,7 +9,11 @@ use crate::repository::TextFile;
 /// Calls of `sleep` and `sleep_until` in tests whose clock is not paused.
 #[must_use]
 pub fn problems(files: &[TextFile]) -> Vec<Problem> {
-    files.iter().filter(|file| file.is_rust_source()).flat_map(sleeps).collect()
+    files
+        .iter()
+        .filter(|file| file.is_rust_source())
+        .flat_map(sleeps)
+        .collect()
 }
 
 fn sleeps(file: &TextFile) -> Vec<Problem> {
@@ -36,10 +40,14 @@ fn sleeps(file: &TextFile) -> Vec<Problem> {
 
 fn calls_sleep(line: &str) -> bool {
     let code = line.split("//").next().unwrap_or_default();
-    ["sleep(", "sleep_until("].iter().flat_map(|call| code.match_indices(call)).any(|(at, _)| {
-        let continues = |c: char| c.is_alphanumeric() || c == '_';
-        code.get(..at).is_some_and(|before| !before.ends_with(continues) && !before.ends_with("fn "))
-    })
+    ["sleep(", "sleep_until("]
+        .iter()
+        .flat_map(|call| code.match_indices(call))
+        .any(|(at, _)| {
+            let continues = |c: char| c.is_alphanumeric() || c == '_';
+            code.get(..at)
+                .is_some_and(|before| !before.ends_with(continues) && !before.ends_with("fn "))
+        })
 }
 
 #[cfg(test)]
@@ -57,10 +65,18 @@ mod tests {
             ("a/tests/it/main.rs", format!("{paused}{running}"), 1),
             ("a/tests/it/main.rs", format!("// {call}"), 0),
             ("a/src/lib.rs", call.to_owned(), 0),
-            ("a/src/lib.rs", format!("#[cfg(test)]\nmod tests {{\n{running}}}"), 1),
+            (
+                "a/src/lib.rs",
+                format!("#[cfg(test)]\nmod tests {{\n{running}}}"),
+                1,
+            ),
             ("multi-cluster-e2e/scenarios/src/lib.rs", call.to_owned(), 1),
         ] {
-            assert_eq!(problems(&[TextFile::sample(path, &text)]).len(), expected, "{path}: {text}");
+            assert_eq!(
+                problems(&[TextFile::sample(path, &text)]).len(),
+                expected,
+                "{path}: {text}"
+            );
         }
     }
 }

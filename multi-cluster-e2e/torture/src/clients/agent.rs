@@ -53,9 +53,12 @@ impl Agent {
             failover_inputs: watch::channel(Arc::default()).1,
             timing: TIMING,
         };
-        let (client, handle) =
-            AgentClient::new(config, desired, AppliedRevisions::without_proxies(applied_seen))
-                .context("cannot create the federation client")?;
+        let (client, handle) = AgentClient::new(
+            config,
+            desired,
+            AppliedRevisions::without_proxies(applied_seen),
+        )
+        .context("cannot create the federation client")?;
         let (publish, view) = (handle.publish.clone(), handle.view.clone());
         let watcher = WatcherName(format!("{} (agent {number})", member.cluster));
         let (drain, drained) = drain::channel();
@@ -64,8 +67,20 @@ impl Agent {
             // code detects.
             let _ = client.run(drained).await;
         });
-        let recording = tokio::spawn(record_views(member.clone(), watcher.clone(), handle, recorder.clone()));
-        Ok(Self { watcher, publish, view, tasks: [running, recording], _drain: drain, _applied: applied })
+        let recording = tokio::spawn(record_views(
+            member.clone(),
+            watcher.clone(),
+            handle,
+            recorder.clone(),
+        ));
+        Ok(Self {
+            watcher,
+            publish,
+            view,
+            tasks: [running, recording],
+            _drain: drain,
+            _applied: applied,
+        })
     }
 }
 
@@ -77,7 +92,12 @@ impl Drop for Agent {
 
 /// Records each complete view. The client updates the view before it reports the revision, so a view read after that
 /// report is complete up to that revision.
-async fn record_views(member: Member, watcher: WatcherName, mut handle: AgentHandle, recorder: Recorder) {
+async fn record_views(
+    member: Member,
+    watcher: WatcherName,
+    mut handle: AgentHandle,
+    recorder: Recorder,
+) {
     let mut recorded = RecordedView::default();
     let mut server = None;
     let mut last = Revision(0);
@@ -89,9 +109,15 @@ async fn record_views(member: Member, watcher: WatcherName, mut handle: AgentHan
         let mut events = Vec::new();
         if upstream.server.is_some() && server != upstream.server {
             server = upstream.server;
-            let server = member.servers.name_of(server.as_deref().unwrap_or_default());
+            let server = member
+                .servers
+                .name_of(server.as_deref().unwrap_or_default());
             let viewer = Viewer::Cluster(member.cluster.clone());
-            events.push(Event::Connected { watcher: watcher.clone(), viewer, server });
+            events.push(Event::Connected {
+                watcher: watcher.clone(),
+                viewer,
+                server,
+            });
         }
         if server.is_some() && (revision != last || next != recorded) {
             events.extend(recorded.events_to(&next, &watcher, revision));

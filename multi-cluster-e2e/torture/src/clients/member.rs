@@ -51,7 +51,10 @@ impl KnownServers {
     /// If it is empty.
     pub fn new(addresses: BTreeMap<u64, String>) -> anyhow::Result<Self> {
         let list = Servers::new(addresses.values().cloned().collect())?;
-        Ok(Self { list, by_number: Arc::new(Mutex::new(addresses)) })
+        Ok(Self {
+            list,
+            by_number: Arc::new(Mutex::new(addresses)),
+        })
     }
 
     /// Replaces the list.
@@ -60,18 +63,27 @@ impl KnownServers {
     /// If it is empty.
     pub fn set(&self, addresses: BTreeMap<u64, String>) -> anyhow::Result<()> {
         self.list.set(addresses.values().cloned().collect())?;
-        *self.by_number.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+        *self
+            .by_number
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = addresses;
         Ok(())
     }
 
     /// The addresses, by server number.
     pub fn addresses(&self) -> BTreeMap<u64, String> {
-        self.by_number.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.by_number
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// The name of the server at an address, such as `server 1`.
     pub fn name_of(&self, address: &str) -> String {
-        let found = self.addresses().into_iter().find(|(_, found)| found == address);
+        let found = self
+            .addresses()
+            .into_iter()
+            .find(|(_, found)| found == address);
         found.map_or_else(|| address.to_owned(), |(id, _)| format!("server {id}"))
     }
 }
@@ -102,14 +114,24 @@ impl Member {
         cluster: ClusterId,
     ) -> anyhow::Result<Self> {
         let addresses = servers.addresses();
-        let sockets: Vec<SocketAddr> =
-            addresses.values().map(|text| text.parse()).collect::<Result<_, _>>()?;
-        let token =
-            federation.operator(&sockets)?.create_token(&cluster, TOKEN_SECONDS).await?.token.parse()?;
-        let JoinedCluster { identity, bundle, clusterset, .. } =
-            join(&servers.list, &token, &PrivateKey::generate()?, &TIMING)
-                .await
-                .with_context(|| format!("{cluster} cannot join"))?;
+        let sockets: Vec<SocketAddr> = addresses
+            .values()
+            .map(|text| text.parse())
+            .collect::<Result<_, _>>()?;
+        let token = federation
+            .operator(&sockets)?
+            .create_token(&cluster, TOKEN_SECONDS)
+            .await?
+            .token
+            .parse()?;
+        let JoinedCluster {
+            identity,
+            bundle,
+            clusterset,
+            ..
+        } = join(&servers.list, &token, &PrivateKey::generate()?, &TIMING)
+            .await
+            .with_context(|| format!("{cluster} cannot join"))?;
         Ok(Self {
             cluster,
             clusterset,
@@ -124,17 +146,28 @@ impl Member {
     /// # Errors
     /// If the TLS configuration is invalid.
     pub fn client(&self, address: &str) -> anyhow::Result<Stub> {
-        let authorize = Arc::new(FederationServers { clusterset: Some(self.clusterset.clone()) });
+        let authorize = Arc::new(FederationServers {
+            clusterset: Some(self.clusterset.clone()),
+        });
         let tls = client_config(ClientTls {
             identity: Some(self.identity.clone()),
-            server: ServerAuth::Bundles { bundles: self.bundles.clone(), authorize },
+            server: ServerAuth::Bundles {
+                bundles: self.bundles.clone(),
+                authorize,
+            },
             alpn: vec![b"h2".to_vec()],
         })?;
         let name = ServerName::try_from("federation.isthmus")?;
-        Ok(Stub::new(federation_kit::grpc::connect_tls_with(CHANNEL_TIMEOUTS, address.to_owned(), tls, name))
-            .max_decoding_message_size(federation_api::MAX_MESSAGE_BYTES))
+        Ok(Stub::new(federation_kit::grpc::connect_tls_with(
+            CHANNEL_TIMEOUTS,
+            address.to_owned(),
+            tls,
+            name,
+        ))
+        .max_decoding_message_size(federation_api::MAX_MESSAGE_BYTES))
     }
 }
 
 /// The generated gRPC client.
-pub type Stub = federation_api::federation::federation_client::FederationClient<tonic::transport::Channel>;
+pub type Stub =
+    federation_api::federation::federation_client::FederationClient<tonic::transport::Channel>;

@@ -27,7 +27,11 @@ impl Objects {
     ///
     /// # Errors
     /// If the cluster's trust domain or instance id is invalid.
-    pub fn new(cluster: ClusterId, clusterset: &TrustDomain, number: usize) -> anyhow::Result<Self> {
+    pub fn new(
+        cluster: ClusterId,
+        clusterset: &TrustDomain,
+        number: usize,
+    ) -> anyhow::Result<Self> {
         let instance: InstanceId = format!("{number:032x}").parse()?;
         let registration = Registration {
             instance,
@@ -41,8 +45,15 @@ impl Objects {
             ingress_hosts: Default::default(),
             cluster: cluster.clone(),
         };
-        let desired = Publication { registration, bundle: None, exports: BTreeMap::new() };
-        Ok(Self { cluster, desired: watch::Sender::new(Arc::new(desired)) })
+        let desired = Publication {
+            registration,
+            bundle: None,
+            exports: BTreeMap::new(),
+        };
+        Ok(Self {
+            cluster,
+            desired: watch::Sender::new(Arc::new(desired)),
+        })
     }
 
     /// The desired exports, for an agent.
@@ -72,7 +83,12 @@ impl Objects {
 
 /// The write that created an export.
 pub fn write_of(export: &Export) -> Option<WriteId> {
-    export.annotations.get(WRITE_ANNOTATION)?.parse().ok().map(WriteId)
+    export
+        .annotations
+        .get(WRITE_ANNOTATION)?
+        .parse()
+        .ok()
+        .map(WriteId)
 }
 
 fn export(cluster: &ClusterId, service: &ServiceId, write: WriteId, scope: ExportScope) -> Export {

@@ -23,7 +23,11 @@ pub async fn read(
     revision: Revision,
     recorder: &Recorder,
 ) -> anyhow::Result<Revision> {
-    let view = servers.operator(&[servers.addresses_of(server)?.api.real])?.catalog(None).await?.view;
+    let view = servers
+        .operator(&[servers.addresses_of(server)?.api.real])?
+        .catalog(None)
+        .await?
+        .view;
     if view.revision >= revision {
         let watcher = watcher_name(server);
         let mut events = vec![
@@ -32,10 +36,15 @@ pub async fn read(
                 viewer: Viewer::Operator,
                 server: format!("server {server}"),
             },
-            Event::SnapshotBegan { watcher: watcher.clone() },
+            Event::SnapshotBegan {
+                watcher: watcher.clone(),
+            },
         ];
         events.extend(RecordedView::default().upserts(&RecordedView::of(&view), &watcher));
-        events.push(Event::SnapshotEnded { watcher, revision: view.revision });
+        events.push(Event::SnapshotEnded {
+            watcher,
+            revision: view.revision,
+        });
         recorder.watched(events);
     }
     Ok(view.revision)

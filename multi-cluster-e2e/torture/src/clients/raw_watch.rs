@@ -41,7 +41,10 @@ impl RawWatch {
             incarnation: 0,
             switch_servers,
         };
-        Self { watcher, task: tokio::spawn(stream.run()) }
+        Self {
+            watcher,
+            task: tokio::spawn(stream.run()),
+        }
     }
 }
 
@@ -63,8 +66,13 @@ struct Stream {
 impl Stream {
     async fn run(mut self) {
         loop {
-            let address =
-                self.member.servers.addresses().into_values().choose(&mut rand::rng()).unwrap_or_default();
+            let address = self
+                .member
+                .servers
+                .addresses()
+                .into_values()
+                .choose(&mut rand::rng())
+                .unwrap_or_default();
             // Errors are ignored, and another server is tried. A watch that never works again is detected when the
             // federation settles.
             let _ = self.session(&address).await;
@@ -79,7 +87,9 @@ impl Stream {
             resume_incarnation: self.incarnation,
             accepts_patches: false,
         };
-        let mut messages = timeout(TIMING.response_timeout, stub.watch(request)).await??.into_inner();
+        let mut messages = timeout(TIMING.response_timeout, stub.watch(request))
+            .await??
+            .into_inner();
         self.recorder.watched([Event::Connected {
             watcher: self.watcher.clone(),
             viewer: Viewer::Cluster(self.member.cluster.clone()),
@@ -92,13 +102,19 @@ impl Stream {
         };
         let mut changed = false;
         while let Some(message) = timeout(TIMING.watch_idle_timeout, messages.message()).await?? {
-            let Some(message) = message.message else { continue };
+            let Some(message) = message.message else {
+                continue;
+            };
             changed |= !matches!(message, Message::Progress(_));
             if let Message::SnapshotEnd(end) = &message {
                 self.incarnation = end.incarnation;
             }
-            let Some(event) = self.event(message)? else { continue };
-            if let Event::SnapshotEnded { revision, .. } | Event::Progressed { revision, .. } = &event {
+            let Some(event) = self.event(message)? else {
+                continue;
+            };
+            if let Event::SnapshotEnded { revision, .. } | Event::Progressed { revision, .. } =
+                &event
+            {
                 // Periodic progress messages without a change are recorded only once.
                 let changed_since = std::mem::take(&mut changed) || *revision != self.cursor;
                 self.cursor = *revision;
@@ -120,27 +136,36 @@ impl Stream {
         let watcher = self.watcher.clone();
         Ok(match message {
             Message::SnapshotBegin(_) => Some(Event::SnapshotBegan { watcher }),
-            Message::SnapshotEnd(end) => {
-                Some(Event::SnapshotEnded { watcher, revision: Revision(end.revision) })
-            }
-            Message::Progress(progress) => {
-                Some(Event::Progressed { watcher, revision: Revision(progress.revision) })
-            }
+            Message::SnapshotEnd(end) => Some(Event::SnapshotEnded {
+                watcher,
+                revision: Revision(end.revision),
+            }),
+            Message::Progress(progress) => Some(Event::Progressed {
+                watcher,
+                revision: Revision(progress.revision),
+            }),
             Message::Upsert(item) => {
                 let item = match decoded(item)? {
                     Some(Item::Export(export)) => Some(WatchedItem::Export {
                         write: write_of(&export),
-                        slot: Slot { service: export.service.clone(), cluster: export.cluster.clone() },
+                        slot: Slot {
+                            service: export.service.clone(),
+                            cluster: export.cluster.clone(),
+                        },
                     }),
                     Some(Item::Vip(service, vip)) => Some(WatchedItem::Vip { service, vip }),
                     Some(Item::Cluster(_) | Item::Bundle(_)) | None => None,
                 };
                 item.map(|item| Event::Upserted { watcher, item })
             }
-            Message::Patch(_) => anyhow::bail!("the server sent a patch, which this watcher does not accept"),
+            Message::Patch(_) => {
+                anyhow::bail!("the server sent a patch, which this watcher does not accept")
+            }
             Message::Remove(key) => {
                 let name = match ItemKey::try_from(key)? {
-                    ItemKey::Export(service, cluster) => Some(WatchedKey::Export(Slot { service, cluster })),
+                    ItemKey::Export(service, cluster) => {
+                        Some(WatchedKey::Export(Slot { service, cluster }))
+                    }
                     ItemKey::Vip(service) => Some(WatchedKey::Vip(service)),
                     ItemKey::Cluster(_) | ItemKey::Bundle(_) => None,
                 };

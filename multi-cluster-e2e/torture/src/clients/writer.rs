@@ -67,7 +67,12 @@ impl Writer {
         let mut last = None;
         loop {
             // Fails only when the federation is dropped, which drops this task first.
-            if self.mode.wait_for(|mode| *mode == WriterMode::Write).await.is_err() {
+            if self
+                .mode
+                .wait_for(|mode| *mode == WriterMode::Write)
+                .await
+                .is_err()
+            {
                 return;
             }
             self.open_writes.send_modify(|open| *open += 1);
@@ -84,8 +89,17 @@ impl Writer {
     /// removal.
     async fn write(&self, remove: bool, last: Option<Committed>) -> Option<Committed> {
         let scope = scope(&self.clusters);
-        let slot = Slot { service: self.service.clone(), cluster: self.objects.cluster.clone() };
-        let kind = if remove { WriteKind::Remove } else { WriteKind::Put { scope: scope.clone() } };
+        let slot = Slot {
+            service: self.service.clone(),
+            cluster: self.objects.cluster.clone(),
+        };
+        let kind = if remove {
+            WriteKind::Remove
+        } else {
+            WriteKind::Put {
+                scope: scope.clone(),
+            }
+        };
         let (write, since) = loop {
             let agent = self.agent.read().await;
             // A new agent publishes everything again. Before its first commit, an acknowledgement could belong to
@@ -131,9 +145,13 @@ impl Writer {
 
     fn committed(&self, status: &PublishStatus) -> Option<Committed> {
         match status.exports.get(&self.service) {
-            Some(ItemState::Committed { generation, revision }) => {
-                Some(Committed { generation: *generation, revision: *revision })
-            }
+            Some(ItemState::Committed {
+                generation,
+                revision,
+            }) => Some(Committed {
+                generation: *generation,
+                revision: *revision,
+            }),
             _ => None,
         }
     }
@@ -192,7 +210,9 @@ fn scope(clusters: &[ClusterId]) -> ExportScope {
 }
 
 fn now() -> Generation {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
     Generation(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 

@@ -50,7 +50,15 @@ struct Member {
 
 /// Renders the file.
 pub(super) fn render(options: &Options<'_>) -> anyhow::Result<String> {
-    let Options { id, clusterset, data, ca, addresses, members, join } = options;
+    let Options {
+        id,
+        clusterset,
+        data,
+        ca,
+        addresses,
+        members,
+        join,
+    } = options;
     let member = |(id, addresses): &(u64, ServerAddresses)| Member {
         id: *id,
         api: addresses.api.proxy,
@@ -63,7 +71,10 @@ pub(super) fn render(options: &Options<'_>) -> anyhow::Result<String> {
         api_listen: addresses.api.real,
         raft_listen: addresses.raft.real,
         http_listen: addresses.http,
-        ca: Ca { cert: ca.join("cert.pem"), key: ca.join("key.pem") },
+        ca: Ca {
+            cert: ca.join("cert.pem"),
+            key: ca.join("key.pem"),
+        },
         members: members.iter().map(member).collect(),
         join: *join,
     })?)

@@ -52,9 +52,18 @@ impl Agent {
             Some(kubernetes) => Some(ApiServer::connect(kubernetes).await?),
             None => None,
         };
-        let Installation { data, store, last_view, ca_manager, mirror, backup } =
-            Installation::open(&config, api.as_ref()).await?;
-        let (last_view, leadership) = (Arc::new(last_view), Leadership::new(config.replica().is_some()));
+        let Installation {
+            data,
+            store,
+            last_view,
+            ca_manager,
+            mirror,
+            backup,
+        } = Installation::open(&config, api.as_ref()).await?;
+        let (last_view, leadership) = (
+            Arc::new(last_view),
+            Leadership::new(config.replica().is_some()),
+        );
         let trust = ca_manager.trust();
         let (view, view_seen) = watch::channel(Arc::clone(&last_view));
 
@@ -64,9 +73,13 @@ impl Agent {
         let identity = SharedIdentity::empty();
         let (agent_identity, cluster_trust) = (identity.clone(), trust.clone());
         ExpiryMetrics::default()
-            .certificate("agent", move || agent_identity.get().map(|identity| identity.not_after()))
+            .certificate("agent", move || {
+                agent_identity.get().map(|identity| identity.not_after())
+            })
             .certificate("cluster_authority", move || {
-                Some(system_time(cluster_trust.borrow().signing_ca.lifetime().not_after))
+                Some(system_time(
+                    cluster_trust.borrow().signing_ca.lifetime().not_after,
+                ))
             })
             .register(&mut registry);
         let (data_plane, data_plane_seen) = data_plane_config::channel();
@@ -78,13 +91,20 @@ impl Agent {
         let signing_ca = Arc::clone(&trust.borrow().signing_ca);
         let local_ca = Arc::new(LocalCa::new(signing_ca, config.certificate_lifetime));
         let issuer: Arc<dyn CertificateIssuer> = Arc::clone(&local_ca) as _;
-        let mut local_api =
-            LocalApi::bind(&config.local, data_plane_seen.clone(), Arc::clone(&issuer), &mut registry)
-                .await
-                .map_err(local_api_failure)?;
+        let mut local_api = LocalApi::bind(
+            &config.local,
+            data_plane_seen.clone(),
+            Arc::clone(&issuer),
+            &mut registry,
+        )
+        .await
+        .map_err(local_api_failure)?;
         let admin = AdminServer::bind(config.http, process.readiness.clone()).await?;
         let (source, feeds) = Source::open(&config, api.as_ref(), &data, &mut registry)?;
-        let SourceFeeds { state: source_state, kubernetes: kubernetes_feeds } = feeds;
+        let SourceFeeds {
+            state: source_state,
+            kubernetes: kubernetes_feeds,
+        } = feeds;
 
         let plan_config = PlanConfig {
             cluster: config.cluster.clone(),
@@ -97,14 +117,23 @@ impl Agent {
             pod_access: Default::default(),
             paths: crate::app::planner::saved_local_paths(&config),
         };
-        let sidecar_config =
-            config.kubernetes().and_then(|kubernetes| Some((kubernetes, kubernetes.sidecars.as_ref()?)));
+        let sidecar_config = config
+            .kubernetes()
+            .and_then(|kubernetes| Some((kubernetes, kubernetes.sidecars.as_ref()?)));
         let objects = kubernetes_feeds.as_ref().map(|feeds| feeds.mesh.clone());
-        let (mesh_planner, mesh) = mesh::start(&config, &data, &source_state, objects, process)?.unzip();
+        let (mesh_planner, mesh) =
+            mesh::start(&config, &data, &source_state, objects, process)?.unzip();
         let sidecars = match sidecar_config.zip(mesh.as_ref()) {
             Some(((kubernetes, sidecars), mesh)) => Some(
-                SidecarTasks::bind(&config, kubernetes, sidecars, source_state.clone(), mesh, &mut registry)
-                    .await?,
+                SidecarTasks::bind(
+                    &config,
+                    kubernetes,
+                    sidecars,
+                    source_state.clone(),
+                    mesh,
+                    &mut registry,
+                )
+                .await?,
             ),
             None => None,
         };
@@ -122,15 +151,24 @@ impl Agent {
         let global_hosts = GlobalHosts::bind(&config, translations.clone(), &mut registry).await?;
         let loads = Loads::default();
         registry.register_collector(Box::new(LoadCollector(loads.clone())));
-        let routes = ir.clone().map(|ir| diagnostics::pages(ir, local_api.plain_text_clients()));
+        let routes = ir
+            .clone()
+            .map(|ir| diagnostics::pages(ir, local_api.plain_text_clients()));
         let (client, request_counts) = (Arc::new(OnceLock::new()), RequestCounts::default());
         let link = watch::Sender::new(None);
         let limits = ir.clone().map(|ir| {
             let clock = ClustersetClock(Arc::clone(&client));
-            let limits =
-                RequestLimits::new(ir, request_counts.clone(), Arc::new(move || clock.now()), &mut registry)
-                    .with_leader(link.subscribe());
-            process.tasks.spawn("global rate limits", limits.clone().follow_policies(process.drain.clone()));
+            let limits = RequestLimits::new(
+                ir,
+                request_counts.clone(),
+                Arc::new(move || clock.now()),
+                &mut registry,
+            )
+            .with_leader(link.subscribe());
+            process.tasks.spawn(
+                "global rate limits",
+                limits.clone().follow_policies(process.drain.clone()),
+            );
             limits
         });
         if config.standalone_mesh
@@ -138,12 +176,15 @@ impl Agent {
         {
             local_api = local_api.with_mesh(ir, limits);
         }
-        let replica = config.replica().zip(backup.as_ref()).map(|(replica, backup)| ReplicaStatus {
-            name: replica.name.clone(),
-            role: leadership.role.subscribe(),
-            link: link.subscribe(),
-            backup_problem: backup.problem(),
-        });
+        let replica = config
+            .replica()
+            .zip(backup.as_ref())
+            .map(|(replica, backup)| ReplicaStatus {
+                name: replica.name.clone(),
+                role: leadership.role.subscribe(),
+                link: link.subscribe(),
+                backup_problem: backup.problem(),
+            });
         let replicas = match (config.replica().cloned(), api.clone(), backup) {
             (Some(config), Some(api), Some(backup)) => {
                 let plane = DataPlane {
@@ -154,10 +195,23 @@ impl Agent {
                     used: local_api.used_clusters(),
                     rejected: local_api.xds_status().rejected_resources(),
                 };
-                let (data, leadership, trust, limits) =
-                    (Arc::clone(&data), leadership.clone(), trust.clone(), limits.clone());
-                let parts =
-                    replicas::Parts { config, api, data, leadership, trust, backup, plane, limits, link };
+                let (data, leadership, trust, limits) = (
+                    Arc::clone(&data),
+                    leadership.clone(),
+                    trust.clone(),
+                    limits.clone(),
+                );
+                let parts = replicas::Parts {
+                    config,
+                    api,
+                    data,
+                    leadership,
+                    trust,
+                    backup,
+                    plane,
+                    limits,
+                    link,
+                };
                 Some(ReplicaTasks::bind(parts, Arc::clone(&issuer), &mut registry).await?)
             }
             _ => None,
@@ -166,8 +220,10 @@ impl Agent {
             (Some(kubernetes), Some(api), Some(feeds), Some(mirror)) => {
                 local_api = local_api.with_assigned_ports();
                 let (config, data, plan, view) = (&config, &data, &plan_config, &last_view);
-                let problems =
-                    ProblemFeeds { source: source_state.clone(), routes: route_problems_seen.clone() };
+                let problems = ProblemFeeds {
+                    source: source_state.clone(),
+                    routes: route_problems_seen.clone(),
+                };
                 let parts = Parts {
                     config,
                     kubernetes,
@@ -186,10 +242,13 @@ impl Agent {
             _ => None,
         };
         if let Some(kubernetes) = &mut kubernetes
-            && let Some(control) = config.kubernetes().and_then(|kubernetes| kubernetes.control.as_ref())
+            && let Some(control) = config
+                .kubernetes()
+                .and_then(|kubernetes| kubernetes.control.as_ref())
         {
             let mesh = ir.clone().zip(limits);
-            let listener = kubernetes.tls_listener(control, issuer, trust.clone(), sidecars, mesh)?;
+            let listener =
+                kubernetes.tls_listener(control, issuer, trust.clone(), sidecars, mesh)?;
             local_api = local_api.with_tls(listener, &mut registry).await?;
         }
 
@@ -225,8 +284,10 @@ impl Agent {
             replica,
         };
         let page = status.clone();
-        let admin =
-            admin.metrics(registry).config(config.text.clone()).json("/status", move || page.render());
+        let admin = admin
+            .metrics(registry)
+            .config(config.text.clone())
+            .json("/status", move || page.render());
         let admin = admin.merge(routes.unwrap_or_default());
         let gates = ReadinessGates {
             source: process.readiness.register("objects of the cluster"),

@@ -52,19 +52,37 @@ impl Installation {
     }
 
     async fn share(&self) -> Result<(), MirrorError> {
-        let Some(mirror) = &self.mirror else { return Ok(()) };
+        let Some(mirror) = &self.mirror else {
+            return Ok(());
+        };
         mirror.sync().await
     }
 
     async fn open_once(config: &Config, api: Option<&ApiServer>) -> Result<Self, Failure> {
-        let Config { data_dir, clusterset, cluster, trust_domain, .. } = config;
+        let Config {
+            data_dir,
+            clusterset,
+            cluster,
+            trust_domain,
+            ..
+        } = config;
         let stored = match api {
             Some(api) => api.load_identity(data_dir).await,
             None => StoredIdentity::Known(None),
         };
-        let data = Arc::new(DataDir::open_with(data_dir, clusterset, cluster, stored.files())?);
-        let backup = if config.replica().is_some() { api } else { None };
-        let backup = backup.map(|api| StateBackup::new(&api.client(), api.namespace(), Arc::clone(&data)));
+        let data = Arc::new(DataDir::open_with(
+            data_dir,
+            clusterset,
+            cluster,
+            stored.files(),
+        )?);
+        let backup = if config.replica().is_some() {
+            api
+        } else {
+            None
+        };
+        let backup =
+            backup.map(|api| StateBackup::new(&api.client(), api.namespace(), Arc::clone(&data)));
         if let Some(backup) = &backup
             && stored.files().is_some()
         {
@@ -75,10 +93,21 @@ impl Installation {
             .transpose()?;
         let store = Store::new(data.file("view.lkg"), clusterset.clone(), cluster.clone());
         let last_view = load_last_view(&store)?;
-        let ca_manager =
-            CaManager::open(Arc::clone(&data), trust_domain, &config.ca, last_view.bundles.get(trust_domain))
-                .await?;
-        Ok(Self { data, store, last_view, ca_manager, mirror, backup })
+        let ca_manager = CaManager::open(
+            Arc::clone(&data),
+            trust_domain,
+            &config.ca,
+            last_view.bundles.get(trust_domain),
+        )
+        .await?;
+        Ok(Self {
+            data,
+            store,
+            last_view,
+            ca_manager,
+            mirror,
+            backup,
+        })
     }
 }
 
@@ -86,7 +115,9 @@ impl Installation {
 async fn restore(backup: &StateBackup) {
     let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(2));
     for attempts_left in (0..3).rev() {
-        let Err(error) = backup.restore().await else { return };
+        let Err(error) = backup.restore().await else {
+            return;
+        };
         tracing::warn!(error = %chain(&error), attempts_left, "cannot restore the last valid state");
         backoff.wait().await;
     }
@@ -101,7 +132,10 @@ fn load_last_view(store: &Store) -> Result<FederationView, Failure> {
             | LoadError::UnsupportedVersion { .. }
             | LoadError::OtherCluster { .. }),
         ) => Err(Failure::new(Exit::Io, error)),
-        Err(error @ (LoadError::UnknownFormat(_) | LoadError::Damaged(_) | LoadError::Decode { .. })) => {
+        Err(
+            error
+            @ (LoadError::UnknownFormat(_) | LoadError::Damaged(_) | LoadError::Decode { .. }),
+        ) => {
             let renamed = store.path().with_extension("damaged");
             tracing::error!(
                 error = %chain(&error),

@@ -25,16 +25,26 @@ pub(super) type Answers = BoxStream<'static, BTreeSet<IpAddr>>;
 
 /// The [`Lookup`] that follows `/etc/hosts` and `/etc/resolv.conf`.
 pub(super) fn ask_system(host: &str) -> io::Result<Vec<IpAddr>> {
-    Ok((host, 0).to_socket_addrs()?.map(|address| address.ip()).collect())
+    Ok((host, 0)
+        .to_socket_addrs()?
+        .map(|address| address.ip())
+        .collect())
 }
 
 /// Looks `host` up now, and then forever. Each running lookup holds one of `permits`.
 pub(super) fn repeat(host: GatewayHost, lookup: Lookup, permits: Arc<Semaphore>) -> Answers {
-    let query = Query { host, lookup, permits };
-    Box::pin(stream::unfold((query, Duration::ZERO), |(query, delay)| async move {
-        tokio::time::sleep(delay).await;
-        Some((query.retry().await, (query, INTERVAL)))
-    }))
+    let query = Query {
+        host,
+        lookup,
+        permits,
+    };
+    Box::pin(stream::unfold(
+        (query, Duration::ZERO),
+        |(query, delay)| async move {
+            tokio::time::sleep(delay).await;
+            Some((query.retry().await, (query, INTERVAL)))
+        },
+    ))
 }
 
 struct Query {
@@ -62,18 +72,26 @@ impl Query {
     }
 
     async fn attempt(&self) -> io::Result<BTreeSet<IpAddr>> {
-        let permit = Arc::clone(&self.permits).acquire_owned().await.map_err(io::Error::other)?;
+        let permit = Arc::clone(&self.permits)
+            .acquire_owned()
+            .await
+            .map_err(io::Error::other)?;
         let (host, lookup) = (self.host.clone(), Arc::clone(&self.lookup));
         let (sender, result) = oneshot::channel();
         // In Tokio's blocking pool, slow names would delay file writes and the shutdown.
-        std::thread::Builder::new().name("dns-lookup".to_owned()).spawn(move || {
-            let _ = sender.send(lookup(host.as_str()));
-            drop(permit);
-        })?;
+        std::thread::Builder::new()
+            .name("dns-lookup".to_owned())
+            .spawn(move || {
+                let _ = sender.send(lookup(host.as_str()));
+                drop(permit);
+            })?;
         let found = result.await.map_err(io::Error::other)??;
         // DNS filters answer 0.0.0.0, which is not valid as a configured address either.
-        let usable: BTreeSet<IpAddr> =
-            found.iter().map(IpAddr::to_canonical).filter(|ip| !ip.is_unspecified()).collect();
+        let usable: BTreeSet<IpAddr> = found
+            .iter()
+            .map(IpAddr::to_canonical)
+            .filter(|ip| !ip.is_unspecified())
+            .collect();
         if usable.is_empty() {
             return Err(io::Error::other("the name has no usable address"));
         }

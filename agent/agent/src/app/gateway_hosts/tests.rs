@@ -7,17 +7,32 @@ use federation_model::testing::{self, parse};
 use super::*;
 
 fn view(hosts: &[&str]) -> FederationView {
-    let named_gateways = hosts.iter().map(|host| NamedGateway::new(parse(host), parse("443"))).collect();
+    let named_gateways = hosts
+        .iter()
+        .map(|host| NamedGateway::new(parse(host), parse("443")))
+        .collect();
     let mut view = FederationView::default();
-    view.clusters.insert(parse("west"), Cluster { named_gateways, ..testing::cluster("west") });
+    view.clusters.insert(
+        parse("west"),
+        Cluster {
+            named_gateways,
+            ..testing::cluster("west")
+        },
+    );
     view
 }
 
 #[tokio::test(start_paused = true)]
 async fn lookups_follow_changes_and_skip_failures() {
-    let results = Mutex::new([Some("192.0.2.1"), None, Some("0.0.0.0"), Some("192.0.2.2")].into_iter());
+    let results =
+        Mutex::new([Some("192.0.2.1"), None, Some("0.0.0.0"), Some("192.0.2.2")].into_iter());
     let lookup: Lookup = Arc::new(move |_| {
-        let address = results.lock().unwrap().next().flatten().ok_or(io::ErrorKind::TimedOut)?;
+        let address = results
+            .lock()
+            .unwrap()
+            .next()
+            .flatten()
+            .ok_or(io::ErrorKind::TimedOut)?;
         Ok(vec![parse(address)])
     });
     let mut answers = lookup::repeat(parse("lb.example"), lookup, Arc::new(Semaphore::new(1)));
@@ -48,5 +63,8 @@ async fn slow_name_delays_no_other_and_answers_survive_a_restart() {
 
     let (restarted, _) = GatewayHosts::load(file);
     let resolved = resolve_view(&view, &restarted.answers(), &FailoverContext::default());
-    assert_eq!(resolved.clusters.values().next().unwrap().gateways, [testing::gateway("192.0.2.1:443")]);
+    assert_eq!(
+        resolved.clusters.values().next().unwrap().gateways,
+        [testing::gateway("192.0.2.1:443")]
+    );
 }

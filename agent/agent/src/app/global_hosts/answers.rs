@@ -11,7 +11,9 @@ use federation_model::capacity::NO_LOADS;
 use federation_model::cluster::LEASE_MILLIS;
 use federation_model::failover::{Caller, HostTarget, global_hosts};
 use federation_model::global_host::IngressHosts;
-use federation_model::{Cluster, ClusterId, FailoverInputs, GlobalHost, Revision, SharedMap, UnixMillis};
+use federation_model::{
+    Cluster, ClusterId, FailoverInputs, GlobalHost, Revision, SharedMap, UnixMillis,
+};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -51,10 +53,18 @@ impl AnswerTask {
         loop {
             let (view, failover) = self.federation.current();
             let local = Arc::clone(&self.local.borrow_and_update());
-            let time = self.client.get().map(|client| client.watch.borrow().leader_time).unwrap_or_default();
+            let time = self
+                .client
+                .get()
+                .map(|client| client.watch.borrow().leader_time)
+                .unwrap_or_default();
             let are_leases_current = clock.is_running(time, Instant::now());
-            let inputs =
-                AnswerInputs { clusters: view.clusters.clone(), failover, local, are_leases_current };
+            let inputs = AnswerInputs {
+                clusters: view.clusters.clone(),
+                failover,
+                local,
+                are_leases_current,
+            };
             // Without a catalog, the listener would deny names that exist.
             if view.revision != Revision(0) && last.as_ref() != Some(&inputs) {
                 self.table.set(inputs.rank(&self.federation.cluster, time));
@@ -76,9 +86,22 @@ impl AnswerInputs {
         if let Some(own) = clusters.get_mut(cluster) {
             own.ingress_hosts.clone_from(&self.local);
         }
-        let caller = Caller { cluster, clusters: &clusters, inputs: &self.failover, loads: &NO_LOADS, now };
+        let caller = Caller {
+            cluster,
+            clusters: &clusters,
+            inputs: &self.failover,
+            loads: &NO_LOADS,
+            now,
+        };
         let hosts = global_hosts(&clusters).into_iter();
-        hosts.map(|host| (host.clone(), caller.rank_host(host, self.are_leases_current))).collect()
+        hosts
+            .map(|host| {
+                (
+                    host.clone(),
+                    caller.rank_host(host, self.are_leases_current),
+                )
+            })
+            .collect()
     }
 }
 
@@ -86,9 +109,13 @@ impl LeaderClock {
     /// Whether the clock has advanced within the duration of a lease. Otherwise, the lease of a failed cluster cannot expire.
     fn is_running(&mut self, time: UnixMillis, now: Instant) -> bool {
         if time > self.time {
-            *self = Self { time, advanced_at: Some(now) };
+            *self = Self {
+                time,
+                advanced_at: Some(now),
+            };
         }
-        self.advanced_at.is_some_and(|at| now < at + Duration::from_millis(LEASE_MILLIS))
+        self.advanced_at
+            .is_some_and(|at| now < at + Duration::from_millis(LEASE_MILLIS))
     }
 }
 
@@ -102,9 +129,14 @@ mod tests {
     #[test]
     fn leases_are_current_only_while_the_clock_of_the_leader_advances() {
         let (mut clock, start) = (LeaderClock::default(), Instant::now());
-        for (seconds, time, expected) in
-            [(0, 0, false), (1, 7, true), (10, 7, true), (11, 7, false), (12, 6, false), (13, 8, true)]
-        {
+        for (seconds, time, expected) in [
+            (0, 0, false),
+            (1, 7, true),
+            (10, 7, true),
+            (11, 7, false),
+            (12, 6, false),
+            (13, 8, true),
+        ] {
             assert_eq!(
                 clock.is_running(UnixMillis(time), start + Duration::from_secs(seconds)),
                 expected,
@@ -117,7 +149,11 @@ mod tests {
     fn local_failure_changes_the_answer_before_it_is_published() {
         let host: GlobalHost = parse("www.example.com");
         let hosts = |is_ready| {
-            let ingress = IngressHost { addresses: [parse("192.0.2.1")].into(), alias: None, is_ready };
+            let ingress = IngressHost {
+                addresses: [parse("192.0.2.1")].into(),
+                alias: None,
+                is_ready,
+            };
             IngressHosts::from([(host.clone(), ingress)])
         };
         let mut clusters = SharedMap::new();
@@ -125,14 +161,26 @@ mod tests {
             let host_grants = [(host.clone(), HostGrant::default())].into();
             clusters.insert(
                 parse(id),
-                Cluster { ingress_hosts: hosts(true), host_grants, ..testing::cluster(id) },
+                Cluster {
+                    ingress_hosts: hosts(true),
+                    host_grants,
+                    ..testing::cluster(id)
+                },
             );
         }
         for (is_ready, expected) in [(true, "east"), (false, "west")] {
             let (clusters, local) = (clusters.clone(), hosts(is_ready).into());
-            let inputs = AnswerInputs { clusters, failover: Arc::default(), local, are_leases_current: true };
+            let inputs = AnswerInputs {
+                clusters,
+                failover: Arc::default(),
+                local,
+                are_leases_current: true,
+            };
             let table = inputs.rank(&parse("east"), UnixMillis(0));
-            let answered = table[&host].iter().filter(|it| it.share > 0).map(|it| it.cluster.as_str());
+            let answered = table[&host]
+                .iter()
+                .filter(|it| it.share > 0)
+                .map(|it| it.cluster.as_str());
             assert_eq!(Vec::from_iter(answered), [expected]);
         }
     }

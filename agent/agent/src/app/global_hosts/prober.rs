@@ -30,7 +30,10 @@ pub(super) struct Prober {
 impl Prober {
     /// Probes exactly these addresses from now on.
     pub(super) fn follow(&mut self, addresses: &BTreeSet<SocketAddr>) {
-        for (address, _) in self.results.extract_if(.., |address, _| !addresses.contains(address)) {
+        for (address, _) in self
+            .results
+            .extract_if(.., |address, _| !addresses.contains(address))
+        {
             self.attempts.remove(&address);
         }
         for &address in addresses {
@@ -66,9 +69,12 @@ fn attempts(address: SocketAddr) -> BoxStream<'static, Probe> {
         }
         sleep_until(not_before).await;
         let next_at = Instant::now() + PAUSE;
-        let (result, connection) = match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+        let (result, connection) = match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await
+        {
             Ok(Ok(connection)) => (Probe::Accepted, Some(connection)),
-            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => (Probe::Refused, None),
+            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
+                (Probe::Refused, None)
+            }
             _ => (Probe::Unanswered, None),
         };
         Some((result, (next_at, connection)))

@@ -24,9 +24,16 @@ pub(super) async fn run(
     let copy = async {
         let mut complete_at = Instant::now();
         loop {
-            let (hosts, last) = (Arc::clone(&local.borrow_and_update()), Arc::clone(&published.borrow()));
+            let (hosts, last) = (
+                Arc::clone(&local.borrow_and_update()),
+                Arc::clone(&published.borrow()),
+            );
             let is_complete = complete_at <= Instant::now();
-            let next = if is_complete { Arc::clone(&hosts) } else { with_failures(&last, &hosts).into() };
+            let next = if is_complete {
+                Arc::clone(&hosts)
+            } else {
+                with_failures(&last, &hosts).into()
+            };
             if send_if_changed(&published, next) {
                 if is_complete {
                     complete_at = Instant::now() + INTERVAL;
@@ -64,8 +71,20 @@ mod tests {
     use super::*;
 
     fn hosts(flapping: bool, other: bool) -> Arc<IngressHosts> {
-        let host = |(name, is_ready)| (parse(name), IngressHost { is_ready, ..IngressHost::default() });
-        Arc::new([("a.example.com", flapping), ("b.example.com", other)].map(host).into())
+        let host = |(name, is_ready)| {
+            (
+                parse(name),
+                IngressHost {
+                    is_ready,
+                    ..IngressHost::default()
+                },
+            )
+        };
+        Arc::new(
+            [("a.example.com", flapping), ("b.example.com", other)]
+                .map(host)
+                .into(),
+        )
     }
 
     #[tokio::test(start_paused = true)]

@@ -43,14 +43,20 @@ impl LinkDebouncer {
     ) -> Links {
         let mut links: Links = measurements
             .iter()
-            .map(|(cluster, measured)| (cluster.clone(), Link::update(last.get(cluster), measured, time)))
+            .map(|(cluster, measured)| {
+                (
+                    cluster.clone(),
+                    Link::update(last.get(cluster), measured, time),
+                )
+            })
             .collect();
         let held_before = std::mem::take(&mut self.held);
         for (cluster, link) in last.iter().filter(|(_, link)| link.is_reachable()) {
             let grace = match measurements.get(cluster) {
                 // A change to relays is confirmed too, because a policy can forbid them.
                 Some(measured)
-                    if measured.reachable && (measured.relays.is_empty() || !link.relays.is_empty()) =>
+                    if measured.reachable
+                        && (measured.relays.is_empty() || !link.relays.is_empty()) =>
                 {
                     continue;
                 }
@@ -73,7 +79,9 @@ impl LinkDebouncer {
 }
 
 fn confirmation_time(link: &Link) -> Duration {
-    let micros = link.round_trip.map_or(0, |round_trip| round_trip.p50.micros());
+    let micros = link
+        .round_trip
+        .map_or(0, |round_trip| round_trip.p50.micros());
     (Duration::from_micros(micros.into()) * CONFIRMATION_ROUND_TRIPS).min(MAX_CONFIRMATION)
 }
 
@@ -86,16 +94,32 @@ mod tests {
 
     /// The state of a link after reports, each with its time in milliseconds and whether the cluster answers.
     fn state_after(round_trip_micros: u64, reports: &[(u64, Option<bool>)]) -> Option<Recovery> {
-        let (mut debouncer, mut links, start) = (LinkDebouncer::default(), Links::new(), Instant::now());
+        let (mut debouncer, mut links, start) =
+            (LinkDebouncer::default(), Links::new(), Instant::now());
         let p50 = Duration::from_micros(round_trip_micros);
-        let round_trip = Some(Percentiles { p50, p90: p50, p99: p50 });
+        let round_trip = Some(Percentiles {
+            p50,
+            p90: p50,
+            p99: p50,
+        });
         let west = |reachable| {
-            ("west".parse().unwrap(), LinkMeasurement { reachable, round_trip, ..LinkMeasurement::default() })
+            (
+                "west".parse().unwrap(),
+                LinkMeasurement {
+                    reachable,
+                    round_trip,
+                    ..LinkMeasurement::default()
+                },
+            )
         };
         for &(millis, answers) in reports {
             let now = start + Duration::from_millis(millis);
-            links =
-                debouncer.update(&links, &answers.map(west).into_iter().collect(), now, UnixMillis(millis));
+            links = debouncer.update(
+                &links,
+                &answers.map(west).into_iter().collect(),
+                now,
+                UnixMillis(millis),
+            );
             assert!(debouncer.next_change().is_none_or(|at| at > now));
         }
         links.into_values().next().map(|link| link.recovery)
@@ -104,17 +128,34 @@ mod tests {
     #[test]
     fn cluster_is_down_only_after_ten_round_trips() {
         let (up, failed) = (Some(true), Some(false));
-        let down = |millis| Some(Recovery::Down { since: UnixMillis(millis) });
+        let down = |millis| {
+            Some(Recovery::Down {
+                since: UnixMillis(millis),
+            })
+        };
         assert_eq!(
-            state_after(400_000, &[(0, up), (1, failed), (3_500, up), (9_000, failed)]),
+            state_after(
+                400_000,
+                &[(0, up), (1, failed), (3_500, up), (9_000, failed)]
+            ),
             Some(Recovery::Stable)
         );
         assert_eq!(
-            state_after(400_000, &[(0, up), (1, failed), (2_000, failed), (4_001, failed)]),
+            state_after(
+                400_000,
+                &[(0, up), (1, failed), (2_000, failed), (4_001, failed)]
+            ),
             down(4_001)
         );
-        assert_eq!(state_after(100, &[(0, up), (1, failed), (2, failed)]), down(2));
-        assert_eq!(state_after(400_000, &[(0, failed)]), down(0), "the agent has restarted during an outage");
+        assert_eq!(
+            state_after(100, &[(0, up), (1, failed), (2, failed)]),
+            down(2)
+        );
+        assert_eq!(
+            state_after(400_000, &[(0, failed)]),
+            down(0),
+            "the agent has restarted during an outage"
+        );
     }
 
     #[test]
@@ -123,6 +164,9 @@ mod tests {
             state_after(400_000, &[(0, Some(true)), (1, None), (9_000, None)]),
             Some(Recovery::Stable)
         );
-        assert_eq!(state_after(400_000, &[(0, Some(true)), (1, None), (10_001, None)]), None);
+        assert_eq!(
+            state_after(400_000, &[(0, Some(true)), (1, None), (10_001, None)]),
+            None
+        );
     }
 }

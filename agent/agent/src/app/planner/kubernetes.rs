@@ -68,10 +68,19 @@ pub(in crate::app) struct KubernetesOutputs {
 }
 
 /// Waits for a changed input; forever if the cluster is not on Kubernetes.
-pub(super) async fn changed(planner: Option<&mut KubernetesPlanner>) -> Result<(), watch::error::RecvError> {
-    let Some(planner) = planner else { return std::future::pending().await };
+pub(super) async fn changed(
+    planner: Option<&mut KubernetesPlanner>,
+) -> Result<(), watch::error::RecvError> {
+    let Some(planner) = planner else {
+        return std::future::pending().await;
+    };
     let (incomplete, follows_ports) = (!planner.objects_complete, planner.follows_ports);
-    let timer = OptionFuture::from(planner.pod_access.next_change().map(tokio::time::sleep_until));
+    let timer = OptionFuture::from(
+        planner
+            .pod_access
+            .next_change()
+            .map(tokio::time::sleep_until),
+    );
     let observed = async {
         if follows_ports {
             planner.observed.changed().await?;
@@ -79,7 +88,11 @@ pub(super) async fn changed(planner: Option<&mut KubernetesPlanner>) -> Result<(
             planner.observed.mark_changed();
             return Ok(());
         }
-        planner.observed.wait_for(|observed| observed.complete).await.map(drop)
+        planner
+            .observed
+            .wait_for(|observed| observed.complete)
+            .await
+            .map(drop)
     };
     tokio::select! {
         changed = observed, if incomplete || follows_ports => changed,
@@ -116,13 +129,15 @@ impl KubernetesPlanner {
     /// Takes the ports from the EndpointSlices while another replica leads, and once more when this one takes over. Returns whether
     /// the plan is outdated.
     pub(super) fn follow_ports(&mut self, is_leader: bool) -> bool {
-        let followed = std::mem::replace(&mut self.follows_ports, self.writes_imports && !is_leader);
+        let followed =
+            std::mem::replace(&mut self.follows_ports, self.writes_imports && !is_leader);
         if !followed && !self.follows_ports {
             return false;
         }
         let is_new_role = followed != self.follows_ports;
         let observed = self.observed.borrow_and_update();
-        let is_new = observed.complete && (observed.has_changed() || is_new_role || !self.objects_complete);
+        let is_new =
+            observed.complete && (observed.has_changed() || is_new_role || !self.objects_complete);
         (is_new && self.ports.follow(egress_ports::ports_in_use(&observed))) || is_new_role
     }
 
@@ -143,7 +158,10 @@ impl KubernetesPlanner {
         }
         let ports = self.ports.ports();
         let exhausted = self.ports.exhausted();
-        self.metrics.set_ports(ports.len(), exhausted.as_ref().map_or(0, |problem| problem.missing));
+        self.metrics.set_ports(
+            ports.len(),
+            exhausted.as_ref().map_or(0, |problem| problem.missing),
+        );
         let problem = exhausted.map(|problem| problem.to_string());
         if send_if_changed(&self.outputs.ports_problem, problem.clone())
             && let Some(problem) = problem
@@ -151,8 +169,14 @@ impl KubernetesPlanner {
             tracing::error!(problem, "some imported ports have no gateway port");
         }
         // True also for ports restored from the EndpointSlices.
-        if !self.last_saved.as_ref().is_some_and(|saved| Arc::ptr_eq(saved, &ports)) {
-            self.outputs.save_ports.send_replace(Some(self.ports.save()));
+        if !self
+            .last_saved
+            .as_ref()
+            .is_some_and(|saved| Arc::ptr_eq(saved, &ports))
+        {
+            self.outputs
+                .save_ports
+                .send_replace(Some(self.ports.save()));
             self.last_saved = Some(Arc::clone(&ports));
         }
         ports
@@ -162,16 +186,29 @@ impl KubernetesPlanner {
     pub(super) fn gateway_pods(&self) -> Option<Vec<IpAddr>> {
         let gateways = self.gateways.borrow();
         let of_family = |family: &IpFamily| {
-            Vec::from_iter(gateways.ready.iter().copied().filter(|ip| IpFamily::of(*ip) == *family))
+            Vec::from_iter(
+                gateways
+                    .ready
+                    .iter()
+                    .copied()
+                    .filter(|ip| IpFamily::of(*ip) == *family),
+            )
         };
-        let found = self.families.iter().map(of_family).find(|pods| !pods.is_empty());
+        let found = self
+            .families
+            .iter()
+            .map(of_family)
+            .find(|pods| !pods.is_empty());
         found.or_else(|| self.objects_complete.then(Vec::new))
     }
 
     /// The gateway addresses for other clusters; `None` until the API server has listed a gateway.
     pub(super) fn external_gateways(&mut self) -> Option<OwnGateways> {
         let gateways = Arc::clone(&self.gateways.borrow());
-        let external = OwnGateways { addresses: gateways.external.clone(), named: gateways.named.clone() };
+        let external = OwnGateways {
+            addresses: gateways.external.clone(),
+            named: gateways.named.clone(),
+        };
         self.gateways_known |= external != OwnGateways::default();
         self.gateways_known.then_some(external)
     }
@@ -187,12 +224,15 @@ impl KubernetesPlanner {
     ) {
         self.objects_complete |= self.observed.borrow().complete;
         let gateways = Arc::clone(&self.gateways.borrow_and_update());
-        self.metrics.set_gateways(gateways.ready.len(), gateways.external.len());
+        self.metrics
+            .set_gateways(gateways.ready.len(), gateways.external.len());
         let publish_states = Arc::clone(&self.publish_states.borrow_and_update());
         if !self.objects_complete {
             return;
         }
-        let catalog = self.catalogs.build(&plan.cluster, view, local, view_confirmed);
+        let catalog = self
+            .catalogs
+            .build(&plan.cluster, view, local, view_confirmed);
         let listen_ports = self.ports.ports();
         self.outputs.controller_input.send_if_modified(|last| {
             let unchanged = Arc::ptr_eq(&last.plan, plan)

@@ -29,22 +29,45 @@ pub(in crate::app) fn saved_local_paths(config: &Config) -> LocalPaths {
             }
         }
     }
-    LocalPaths { internal_addresses, uses_http_proxy: connectivity.http_proxy.is_some() }
+    LocalPaths {
+        internal_addresses,
+        uses_http_proxy: connectivity.http_proxy.is_some(),
+    }
 }
 
 impl Planner {
     /// Follows the gateways that the API server lists. Returns whether they changed.
     pub(super) async fn update_local_paths(&mut self) -> bool {
         let connectivity = &self.config.connectivity;
-        let pods = self.kubernetes.as_ref().and_then(|kubernetes| kubernetes.gateway_pods());
-        let Some((pods, port)) = pods.zip(connectivity.internal_port) else { return false };
-        let listed: Vec<_> = pods.into_iter().map(|ip| SocketAddr::new(ip, port.get())).collect();
-        let addresses = connectivity.internal_gateways.iter().chain(&listed).copied().collect();
+        let pods = self
+            .kubernetes
+            .as_ref()
+            .and_then(|kubernetes| kubernetes.gateway_pods());
+        let Some((pods, port)) = pods.zip(connectivity.internal_port) else {
+            return false;
+        };
+        let listed: Vec<_> = pods
+            .into_iter()
+            .map(|ip| SocketAddr::new(ip, port.get()))
+            .collect();
+        let addresses = connectivity
+            .internal_gateways
+            .iter()
+            .chain(&listed)
+            .copied()
+            .collect();
         if self.plan_config.paths.internal_addresses == addresses {
             return false;
         }
-        Arc::make_mut(&mut self.plan_config).paths.internal_addresses = addresses;
-        save_json(file(&self.config), listed, "addresses of the local gateways").await;
+        Arc::make_mut(&mut self.plan_config)
+            .paths
+            .internal_addresses = addresses;
+        save_json(
+            file(&self.config),
+            listed,
+            "addresses of the local gateways",
+        )
+        .await;
         true
     }
 }

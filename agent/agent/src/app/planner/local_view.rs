@@ -46,16 +46,31 @@ impl LocalViewCache {
         mut mesh: Option<&mut MeshPlanner>,
         now: UnixMillis,
     ) -> Arc<LocalView> {
-        let is_source_new =
-            self.source.replace(Arc::clone(source)).is_none_or(|last| !Arc::ptr_eq(&last, source));
+        let is_source_new = self
+            .source
+            .replace(Arc::clone(source))
+            .is_none_or(|last| !Arc::ptr_eq(&last, source));
         let is_mesh_new = mesh.as_mut().is_some_and(|mesh| {
-            mesh.refresh(&source.objects, is_source_new, federation, &self.facts.cluster)
+            mesh.refresh(
+                &source.objects,
+                is_source_new,
+                federation,
+                &self.facts.cluster,
+            )
         });
-        let drained = federation.clusters.get(&self.facts.cluster).map(DrainedZones::new).unwrap_or_default();
+        let drained = federation
+            .clusters
+            .get(&self.facts.cluster)
+            .map(DrainedZones::new)
+            .unwrap_or_default();
         if is_source_new || is_mesh_new || drained != self.builder.drained {
             self.builder.drained = drained;
-            let exportable = mesh.as_ref().map(|mesh| mesh.exportable(&source.objects, federation));
-            let mut view = self.builder.build(exportable.as_deref().unwrap_or(&source.objects), now);
+            let exportable = mesh
+                .as_ref()
+                .map(|mesh| mesh.exportable(&source.objects, federation));
+            let mut view = self
+                .builder
+                .build(exportable.as_deref().unwrap_or(&source.objects), now);
             match mesh {
                 Some(mesh) => mesh.complete_exports(
                     &mut view,
@@ -64,7 +79,10 @@ impl LocalViewCache {
                     federation,
                     &self.facts,
                 ),
-                None => self.lister.apply(&mut view, &self.facts.trust_domain, &Workloads::default()),
+                None => {
+                    self.lister
+                        .apply(&mut view, &self.facts.trust_domain, &Workloads::default())
+                }
             }
             if view != *self.view {
                 self.view = Arc::new(view);

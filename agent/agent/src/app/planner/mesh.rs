@@ -23,7 +23,11 @@ use crate::app::mesh::MeshChannels;
 use crate::jwks::{self, FirstJwks, JwksByUrl};
 
 /// What decides about the endpoints of Services.
-type EndpointInput = (Arc<MeshObjects>, SharedMap<ServiceId, Vip>, Table<ReferenceGrant>);
+type EndpointInput = (
+    Arc<MeshObjects>,
+    SharedMap<ServiceId, Vip>,
+    Table<ReferenceGrant>,
+);
 
 #[derive(Debug)]
 pub(in crate::app) struct MeshPlanner {
@@ -113,19 +117,22 @@ impl MeshPlanner {
                     })
                 });
                 objects.map(|objects| match &self.settings.ambient {
-                    Some(ambient) => self
-                        .with_ambient
-                        .get((objects, source.workload_entries.clone()), |(objects, entries)| {
-                            ambient.enroll(objects, entries)
-                        }),
+                    Some(ambient) => self.with_ambient.get(
+                        (objects, source.workload_entries.clone()),
+                        |(objects, entries)| ambient.enroll(objects, entries),
+                    ),
                     None => objects,
                 })
             }
             None if is_source_new => Some(MeshObjects::from_files(source).into()),
             None => self.objects.clone(),
         };
-        let shared =
-            agent_translate::security::shared::shared_policies(view, cluster, source, objects.as_deref());
+        let shared = agent_translate::security::shared::shared_policies(
+            view,
+            cluster,
+            source,
+            objects.as_deref(),
+        );
         let has_changed = objects != self.objects || shared != self.shared_policies;
         (self.objects, self.shared_policies) = (objects, shared);
         has_changed
@@ -138,10 +145,13 @@ impl MeshPlanner {
         view: &FederationView,
     ) -> Cow<'a, LocalObjects> {
         match self.filtered.last() {
-            Some(mesh) if !source.slices.is_empty() => {
-                EndpointFilter::new(mesh, view.vips.iter(), &source.reference_grants, &self.settings.root)
-                    .filter_slices(source)
-            }
+            Some(mesh) if !source.slices.is_empty() => EndpointFilter::new(
+                mesh,
+                view.vips.iter(),
+                &source.reference_grants,
+                &self.settings.root,
+            )
+            .filter_slices(source),
             _ => Cow::Borrowed(source),
         }
     }
@@ -155,7 +165,9 @@ impl MeshPlanner {
         facts: &ClusterFacts,
     ) {
         if self.objects.is_none() {
-            listing::keep_published(local, |id| view.exports.get(id)?.get(&facts.cluster).map(AsRef::as_ref));
+            listing::keep_published(local, |id| {
+                view.exports.get(id)?.get(&facts.cluster).map(AsRef::as_ref)
+            });
         }
         let input = ExportInput {
             facts,
@@ -167,7 +179,12 @@ impl MeshPlanner {
     }
 
     /// Translates the resources, and publishes the result if it has changed.
-    pub(super) fn publish(&mut self, source: &SourceState, imports: &PublishedIr, started: Instant) {
+    pub(super) fn publish(
+        &mut self,
+        source: &SourceState,
+        imports: &PublishedIr,
+        started: Instant,
+    ) {
         let jwks = &Arc::clone(&self.jwks.borrow_and_update());
         let contents = &Arc::clone(&self.contents.borrow_and_update());
         let envoys = &Arc::clone(&self.envoys.borrow_and_update());
@@ -184,7 +201,9 @@ impl MeshPlanner {
             contents,
             envoys,
         });
-        self.ir.set(Arc::clone(&translation.ir), imports.sequence, started);
-        self.translations.send_if_modified(|last| last.replace(translation.into()) != *last);
+        self.ir
+            .set(Arc::clone(&translation.ir), imports.sequence, started);
+        self.translations
+            .send_if_modified(|last| last.replace(translation.into()) != *last);
     }
 }

@@ -32,7 +32,11 @@ pub(in crate::app) struct PodAccessTracker {
 
 impl PodAccessTracker {
     pub(in crate::app) fn new(mode: AddressMode, is_always_direct: bool) -> Self {
-        Self { mode, is_always_direct, forwarded_until: BTreeMap::new() }
+        Self {
+            mode,
+            is_always_direct,
+            forwarded_until: BTreeMap::new(),
+        }
     }
 
     pub(super) fn update(
@@ -46,48 +50,75 @@ impl PodAccessTracker {
         let mut services: BTreeMap<ServiceId, ServiceAccess> = BTreeMap::new();
         let before = std::mem::take(&mut self.forwarded_until);
         for (name, derived) in &objects.derived_services {
-            let import = ServiceId { namespace: name.namespace.clone(), name: derived.import.clone() };
+            let import = ServiceId {
+                namespace: name.namespace.clone(),
+                name: derived.import.clone(),
+            };
             // The controller deletes the Service with the readable name if both exist.
             if services.contains_key(&import) && name.name.as_str().ends_with(READABLE_SUFFIX) {
                 continue;
             }
             if !derived.is_direct {
                 self.forwarded_until.insert(import.clone(), None);
-            } else if let Some(until) = before.get(&import).map(|until| until.unwrap_or(now + SWITCH_TIME))
+            } else if let Some(until) = before
+                .get(&import)
+                .map(|until| until.unwrap_or(now + SWITCH_TIME))
                 && now < until
             {
                 self.forwarded_until.insert(import.clone(), Some(until));
             }
-            let cluster_ips = derived.cluster_ips.iter().copied().filter(|address| families.uses(*address));
+            let cluster_ips = derived
+                .cluster_ips
+                .iter()
+                .copied()
+                .filter(|address| families.uses(*address));
             services.insert(
                 import,
-                ServiceAccess { cluster_ips: cluster_ips.collect(), ..ServiceAccess::default() },
+                ServiceAccess {
+                    cluster_ips: cluster_ips.collect(),
+                    ..ServiceAccess::default()
+                },
             );
         }
         let is_always_direct = self.is_always_direct || source.problems.iter().any(hides_policies);
         let (mut vips_by_namespace, mut all_vips) = (BTreeMap::new(), 0);
         // A pod of a headless Service can have an export of its own.
         for (id, own) in &local.exports {
-            let spec = objects.services.get(&own.source).and_then(|service| service.spec.as_ref());
+            let spec = objects
+                .services
+                .get(&own.source)
+                .and_then(|service| service.spec.as_ref());
             if !is_always_direct
                 && !has_network_policy(objects, id, spec.and_then(|spec| spec.selector.as_ref()))
             {
                 continue;
             }
-            let (access, is_changing) =
-                (services.entry(id.clone()).or_default(), self.forwarded_until.contains_key(id));
-            access.local_path = if is_changing { LocalPath::BecomingDirect } else { LocalPath::Direct };
+            let (access, is_changing) = (
+                services.entry(id.clone()).or_default(),
+                self.forwarded_until.contains_key(id),
+            );
+            access.local_path = if is_changing {
+                LocalPath::BecomingDirect
+            } else {
+                LocalPath::Direct
+            };
             let vips = vips_by_namespace.entry(&id.namespace).or_insert(0);
             if *vips < MAX_VIPS.0 && all_vips < MAX_VIPS.1 {
                 (*vips, all_vips) = (*vips + 1, all_vips + 1);
             } else {
                 access.withheld = Some(Withheld::Vips);
             }
-            let families = spec.and_then(|spec| spec.ip_families.as_deref()).unwrap_or_default();
-            access.only_family =
-                [IpFamily::IPv4, IpFamily::IPv6].into_iter().find(|family| families == [family.as_str()]);
+            let families = spec
+                .and_then(|spec| spec.ip_families.as_deref())
+                .unwrap_or_default();
+            access.only_family = [IpFamily::IPv4, IpFamily::IPv6]
+                .into_iter()
+                .find(|family| families == [family.as_str()]);
         }
-        PodAccess { mode: self.mode, services }
+        PodAccess {
+            mode: self.mode,
+            services,
+        }
     }
 
     /// When the result changes without new objects.
@@ -98,7 +129,8 @@ impl PodAccessTracker {
 
 /// Whether the agent may not read NetworkPolicies. Any export can then have one.
 fn hides_policies(problem: &Problem) -> bool {
-    problem.reason == Reason::Forbidden && problem.object == Some(NetworkPolicy::RESOURCE.plural.into())
+    problem.reason == Reason::Forbidden
+        && problem.object == Some(NetworkPolicy::RESOURCE.plural.into())
 }
 
 fn has_network_policy(
@@ -107,12 +139,17 @@ fn has_network_policy(
     selector: Option<&BTreeMap<String, String>>,
 ) -> bool {
     let none = BTreeMap::new();
-    let first = ObjectKey { namespace: id.namespace.as_str().into(), name: "".into() };
-    let in_namespace =
-        objects.network_policies.range(&first..).take_while(|(key, _)| key.namespace == first.namespace);
-    in_namespace
-        .enumerate()
-        .any(|(index, (_, policy))| index == MAX_POLICIES || policy.may_isolate(selector.unwrap_or(&none)))
+    let first = ObjectKey {
+        namespace: id.namespace.as_str().into(),
+        name: "".into(),
+    };
+    let in_namespace = objects
+        .network_policies
+        .range(&first..)
+        .take_while(|(key, _)| key.namespace == first.namespace);
+    in_namespace.enumerate().any(|(index, (_, policy))| {
+        index == MAX_POLICIES || policy.may_isolate(selector.unwrap_or(&none))
+    })
 }
 
 #[cfg(test)]
@@ -128,14 +165,26 @@ mod tests {
 
     fn objects(policy_namespace: &str, is_direct: Option<bool>) -> SourceState {
         let mut objects = LocalObjects::default();
-        let policy = ObjectKey { namespace: policy_namespace.into(), name: "deny".into() };
+        let policy = ObjectKey {
+            namespace: policy_namespace.into(),
+            name: "deny".into(),
+        };
         objects.network_policies.insert(policy, Arc::default());
         if let Some(is_direct) = is_direct {
             let cluster_ips = vec!["10.96.0.9".parse().unwrap()];
-            let derived = DerivedService { import: "echo".parse().unwrap(), cluster_ips, is_direct };
-            objects.derived_services.insert("demo/echo-clusterset".parse().unwrap(), derived.into());
+            let derived = DerivedService {
+                import: "echo".parse().unwrap(),
+                cluster_ips,
+                is_direct,
+            };
+            objects
+                .derived_services
+                .insert("demo/echo-clusterset".parse().unwrap(), derived.into());
         }
-        SourceState { objects, ..SourceState::default() }
+        SourceState {
+            objects,
+            ..SourceState::default()
+        }
     }
 
     /// The export stands for one pod of the Service `demo/pods`.
@@ -146,7 +195,10 @@ mod tests {
         };
         let (id, mut local) = (own.export.service.clone(), LocalView::default());
         local.exports.insert(id.clone(), own.into());
-        tracker.update(source, &local, &VipView::unmapped(), now).services[&id].local_path
+        tracker
+            .update(source, &local, &VipView::unmapped(), now)
+            .services[&id]
+            .local_path
     }
 
     #[test]
@@ -172,9 +224,17 @@ mod tests {
             local.exports.insert(own.export.service.clone(), own.into());
         }
         let tracker = &mut PodAccessTracker::new(AddressMode::Vip, true);
-        let access = tracker.update(&SourceState::default(), &local, &VipView::unmapped(), Instant::now());
+        let access = tracker.update(
+            &SourceState::default(),
+            &local,
+            &VipView::unmapped(),
+            Instant::now(),
+        );
         let with_vips = |namespace: &str| {
-            let all = access.services.iter().filter(|(id, _)| id.namespace.as_str() == namespace);
+            let all = access
+                .services
+                .iter()
+                .filter(|(id, _)| id.namespace.as_str() == namespace);
             all.filter(|(_, access)| access.withheld.is_none()).count()
         };
         assert_eq!(["n0", "n4", "n5"].map(with_vips), [100, 100, 0]);
@@ -182,24 +242,51 @@ mod tests {
 
     #[test]
     fn gateways_forward_to_local_pods_until_clients_have_had_time() {
-        let (tracker, start) = (&mut PodAccessTracker::new(AddressMode::Vip, false), Instant::now());
-        assert_eq!(path(tracker, &objects("other", Some(false)), start), LocalPath::Gateway);
+        let (tracker, start) = (
+            &mut PodAccessTracker::new(AddressMode::Vip, false),
+            Instant::now(),
+        );
+        assert_eq!(
+            path(tracker, &objects("other", Some(false)), start),
+            LocalPath::Gateway
+        );
         // A leader of the previous release never makes the Service direct.
         let later = start + 10 * SWITCH_TIME;
-        assert_eq!(path(tracker, &objects("demo", Some(false)), later), LocalPath::BecomingDirect);
-        assert_eq!(path(tracker, &objects("demo", Some(true)), later), LocalPath::BecomingDirect);
+        assert_eq!(
+            path(tracker, &objects("demo", Some(false)), later),
+            LocalPath::BecomingDirect
+        );
+        assert_eq!(
+            path(tracker, &objects("demo", Some(true)), later),
+            LocalPath::BecomingDirect
+        );
         let end = tracker.next_change().unwrap();
         assert_eq!(end, later + SWITCH_TIME);
-        assert_eq!(path(tracker, &objects("demo", Some(true)), end), LocalPath::Direct);
+        assert_eq!(
+            path(tracker, &objects("demo", Some(true)), end),
+            LocalPath::Direct
+        );
         assert_eq!(tracker.next_change(), None);
     }
 
     #[test]
     fn new_import_and_restarted_agent_never_forward_to_isolated_pods() {
-        let (tracker, now) = (&mut PodAccessTracker::new(AddressMode::Vip, false), Instant::now());
-        assert_eq!(path(tracker, &objects("demo", None), now), LocalPath::Direct);
-        assert_eq!(path(tracker, &objects("demo", Some(true)), now), LocalPath::Direct);
+        let (tracker, now) = (
+            &mut PodAccessTracker::new(AddressMode::Vip, false),
+            Instant::now(),
+        );
+        assert_eq!(
+            path(tracker, &objects("demo", None), now),
+            LocalPath::Direct
+        );
+        assert_eq!(
+            path(tracker, &objects("demo", Some(true)), now),
+            LocalPath::Direct
+        );
         let always = &mut PodAccessTracker::new(AddressMode::Vip, true);
-        assert_eq!(path(always, &objects("other", Some(true)), now), LocalPath::Direct);
+        assert_eq!(
+            path(always, &objects("other", Some(true)), now),
+            LocalPath::Direct
+        );
     }
 }

@@ -70,7 +70,13 @@ fn fixture() -> Fixture {
         outputs,
         metrics: KubernetesMetrics::register(&mut Registry::default()),
     };
-    Fixture { planner, gateways, observed, controller_input: controller_input_seen, plan_config }
+    Fixture {
+        planner,
+        gateways,
+        observed,
+        controller_input: controller_input_seen,
+        plan_config,
+    }
 }
 
 fn config(more: &str) -> Config {
@@ -81,7 +87,11 @@ fn config(more: &str) -> Config {
 }
 
 fn gateway(address: &str) -> Gateway {
-    Gateway { address: address.parse().unwrap(), zone: None, weight: 1 }
+    Gateway {
+        address: address.parse().unwrap(),
+        zone: None,
+        weight: 1,
+    }
 }
 
 fn no_hosts() -> GatewayHosts {
@@ -90,12 +100,22 @@ fn no_hosts() -> GatewayHosts {
 
 fn local_gateways(external: &[&str]) -> Arc<LocalGateways> {
     let external: Vec<Gateway> = external.iter().map(|address| gateway(address)).collect();
-    let ready = external.iter().map(|gateway| gateway.address.ip()).collect();
-    Arc::new(LocalGateways { ready, external, ..LocalGateways::default() })
+    let ready = external
+        .iter()
+        .map(|gateway| gateway.address.ip())
+        .collect();
+    Arc::new(LocalGateways {
+        ready,
+        external,
+        ..LocalGateways::default()
+    })
 }
 
 fn all_objects_listed() -> Arc<ObservedObjects> {
-    Arc::new(ObservedObjects { complete: true, ..ObservedObjects::default() })
+    Arc::new(ObservedObjects {
+        complete: true,
+        ..ObservedObjects::default()
+    })
 }
 
 /// The view of the last run, in which this cluster has a gateway.
@@ -118,8 +138,14 @@ fn gateways_of_last_run_remain_until_api_server_lists_gateways() {
     let published = |fixture: &mut Fixture| {
         own_gateways(&config, Some(&mut fixture.planner), &no_hosts(), &view).addresses
     };
-    assert_eq!(published(&mut fixture), [gateway("192.0.2.9:15443")], "nothing listed yet");
-    fixture.gateways.send_replace(local_gateways(&["192.0.2.1:15443"]));
+    assert_eq!(
+        published(&mut fixture),
+        [gateway("192.0.2.9:15443")],
+        "nothing listed yet"
+    );
+    fixture
+        .gateways
+        .send_replace(local_gateways(&["192.0.2.1:15443"]));
     assert_eq!(published(&mut fixture), [gateway("192.0.2.1:15443")]);
     fixture.gateways.send_replace(local_gateways(&[]));
     assert_eq!(published(&mut fixture), []);
@@ -128,20 +154,38 @@ fn gateways_of_last_run_remain_until_api_server_lists_gateways() {
 #[test]
 fn configured_gateways_override_gateways_of_the_service() {
     let mut fixture = fixture();
-    fixture.gateways.send_replace(local_gateways(&["192.0.2.1:15443"]));
+    fixture
+        .gateways
+        .send_replace(local_gateways(&["192.0.2.1:15443"]));
     let config = config("gateways = [{ address = '198.51.100.7:15443' }]");
-    let published =
-        own_gateways(&config, Some(&mut fixture.planner), &no_hosts(), &FederationView::default());
+    let published = own_gateways(
+        &config,
+        Some(&mut fixture.planner),
+        &no_hosts(),
+        &FederationView::default(),
+    );
     assert_eq!(published.addresses, [gateway("198.51.100.7:15443")]);
 }
 
 #[test]
 fn controller_input_waits_for_all_objects_and_changes_only_when_needed() {
-    let Fixture { mut planner, gateways, observed, mut controller_input, plan_config } = fixture();
-    let view = Arc::new(FederationView { revision: Revision(7), ..FederationView::default() });
+    let Fixture {
+        mut planner,
+        gateways,
+        observed,
+        mut controller_input,
+        plan_config,
+    } = fixture();
+    let view = Arc::new(FederationView {
+        revision: Revision(7),
+        ..FederationView::default()
+    });
     let local = Arc::new(LocalView::default());
     planner.update_controller(&plan_config, &view, &local, true);
-    assert!(!controller_input.has_changed().unwrap(), "the gateways are not listed yet");
+    assert!(
+        !controller_input.has_changed().unwrap(),
+        "the gateways are not listed yet"
+    );
     gateways.send_replace(local_gateways(&["192.0.2.1:15443"]));
     observed.send_replace(all_objects_listed());
     planner.update_controller(&plan_config, &view, &local, true);
@@ -153,12 +197,24 @@ fn controller_input_waits_for_all_objects_and_changes_only_when_needed() {
 
 #[test]
 fn controller_input_says_whether_the_view_is_cached() {
-    let Fixture { mut planner, observed, mut controller_input, plan_config, .. } = fixture();
-    let view = FederationView { revision: Revision(7), ..FederationView::default() };
+    let Fixture {
+        mut planner,
+        observed,
+        mut controller_input,
+        plan_config,
+        ..
+    } = fixture();
+    let view = FederationView {
+        revision: Revision(7),
+        ..FederationView::default()
+    };
     observed.send_replace(all_objects_listed());
     for (confirmed, freshness) in [(false, Freshness::Cached), (true, Freshness::Confirmed)] {
         planner.update_controller(&plan_config, &view, &LocalView::default(), confirmed);
-        assert_eq!(controller_input.borrow_and_update().catalog.freshness, freshness);
+        assert_eq!(
+            controller_input.borrow_and_update().catalog.freshness,
+            freshness
+        );
     }
 }
 
@@ -170,9 +226,13 @@ async fn first_plan_waits_for_endpoint_slices_without_saved_ports() {
     fixture.observed.send_replace(all_objects_listed());
     fixture.planner.restore_ports(&drain).await;
     let port = "demo/echo:80".parse().unwrap();
-    let ports = fixture.planner.assign_ports(std::iter::once(&port), &Default::default());
+    let ports = fixture
+        .planner
+        .assign_ports(std::iter::once(&port), &Default::default());
     assert!(ports.contains_key(&port));
-    let again = fixture.planner.assign_ports(std::iter::once(&port), &Default::default());
+    let again = fixture
+        .planner
+        .assign_ports(std::iter::once(&port), &Default::default());
     assert!(Arc::ptr_eq(&ports, &again), "assigned ports are stable");
 }
 
@@ -180,13 +240,20 @@ async fn first_plan_waits_for_endpoint_slices_without_saved_ports() {
 fn restored_ports_are_kept_and_saved_once() {
     let mut fixture = fixture();
     let port: ServicePortId = "demo/echo:80".parse().unwrap();
-    fixture.planner.ports.adopt([(port.clone(), NonZeroU16::new(16_870).unwrap())]);
+    fixture
+        .planner
+        .ports
+        .adopt([(port.clone(), NonZeroU16::new(16_870).unwrap())]);
     let mut saved = fixture.planner.outputs.save_ports.subscribe();
-    let ports = fixture.planner.assign_ports(std::iter::once(&port), &Default::default());
+    let ports = fixture
+        .planner
+        .assign_ports(std::iter::once(&port), &Default::default());
     assert_eq!(ports.get(&port).unwrap().get(), 16_870);
     assert!(saved.has_changed().unwrap());
     assert!(saved.borrow_and_update().is_some());
-    fixture.planner.assign_ports(std::iter::once(&port), &Default::default());
+    fixture
+        .planner
+        .assign_ports(std::iter::once(&port), &Default::default());
     assert!(!saved.has_changed().unwrap());
 }
 
@@ -199,7 +266,12 @@ fn unchanged_objects_keep_the_local_view() {
         pod_vips: false,
     };
     let mut local_views = LocalViewCache::new(facts);
-    let source = || Arc::new(SourceState { loaded: true, ..SourceState::default() });
+    let source = || {
+        Arc::new(SourceState {
+            loaded: true,
+            ..SourceState::default()
+        })
+    };
     let first = local_views.get(&source(), &FederationView::default(), None, UnixMillis(1));
     let second = local_views.get(&source(), &FederationView::default(), None, UnixMillis(2));
     assert!(Arc::ptr_eq(&first, &second));
@@ -209,14 +281,23 @@ fn unchanged_objects_keep_the_local_view() {
 async fn host_names_of_gateways_are_resolved() {
     let mut fixture = fixture();
     let named = |host: &str| NamedGateway::new(testing::parse(host), testing::parse("443"));
-    let gateways = LocalGateways { named: vec![named("localhost")], ..LocalGateways::default() };
+    let gateways = LocalGateways {
+        named: vec![named("localhost")],
+        ..LocalGateways::default()
+    };
     fixture.gateways.send_replace(Arc::new(gateways));
     let directory = tempfile::tempdir().unwrap();
     let (mut hosts, resolver) = GatewayHosts::load(directory.path().join("hosts.json"));
     let (_drain, watcher) = federation_kit::drain::channel();
     let (config, view) = (config(""), FederationView::default());
     let unresolved = own_gateways(&config, Some(&mut fixture.planner), &hosts, &view);
-    assert_eq!(unresolved, OwnGateways { addresses: Vec::new(), named: vec![named("localhost")] });
+    assert_eq!(
+        unresolved,
+        OwnGateways {
+            addresses: Vec::new(),
+            named: vec![named("localhost")]
+        }
+    );
     let task = tokio::spawn(resolver.run(watcher));
     hosts.changed().await.unwrap();
     let found = own_gateways(&config, Some(&mut fixture.planner), &hosts, &view).addresses;

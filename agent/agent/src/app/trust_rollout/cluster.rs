@@ -37,7 +37,10 @@ impl ClusterConfirmation {
         loop {
             let confirmed = *self.confirmed.borrow();
             wait_until(&mut self.own, |own| *own != confirmed).await;
-            if !self.applied().is_some_and(|applied| send_if_changed(&self.confirmed, applied)) {
+            if !self
+                .applied()
+                .is_some_and(|applied| send_if_changed(&self.confirmed, applied))
+            {
                 sleep(CHECK_INTERVAL).await;
             }
         }
@@ -48,13 +51,21 @@ impl ClusterConfirmation {
         let own = *self.own.borrow();
         let trust = Arc::clone(&self.trust.borrow());
         // After this step, the agent presents a certificate of the new CA.
-        let is_announced = trust.rotation.is_some_and(|progress| progress.step == Step::Announced);
+        let is_announced = trust
+            .rotation
+            .is_some_and(|progress| progress.step == Step::Announced);
         let lacks_ca = |files: &watch::Receiver<Vec<CaCertificate>>| {
-            trust.bundle.authorities.iter().any(|ca| !files.borrow().contains(ca))
+            trust
+                .bundle
+                .authorities
+                .iter()
+                .any(|ca| !files.borrow().contains(ca))
         };
         if is_announced && self.distributed_cas.as_ref().is_some_and(lacks_ca) {
             return None;
         }
-        self.replicas.as_ref().map_or(Some(own), |replicas| Some(replicas.trusted()?.min(own)))
+        self.replicas
+            .as_ref()
+            .map_or(Some(own), |replicas| Some(replicas.trusted()?.min(own)))
     }
 }

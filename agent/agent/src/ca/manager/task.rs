@@ -42,8 +42,16 @@ impl CaManager {
         }
     }
 
-    async fn follow(mut self, mut view: watch::Receiver<Arc<FederationView>>, replication: CaReplication) {
-        let CaReplication { mut role, mirror, may_publish } = replication;
+    async fn follow(
+        mut self,
+        mut view: watch::Receiver<Arc<FederationView>>,
+        replication: CaReplication,
+    ) {
+        let CaReplication {
+            mut role,
+            mirror,
+            may_publish,
+        } = replication;
         let mut restores = self.data.identity_restores();
         restores.mark_changed();
         let (mut next_check, mut wrote, mut is_shared) = (Instant::now(), false, true);
@@ -64,7 +72,11 @@ impl CaManager {
                 self.reload();
             }
             let published = view.borrow_and_update().bundles.get(&self.domain).cloned();
-            let mut wait = if is_shared { CHECK_INTERVAL } else { SYNC_RETRY };
+            let mut wait = if is_shared {
+                CHECK_INTERVAL
+            } else {
+                SYNC_RETRY
+            };
             if is_shared {
                 self.publish_trust(published.as_ref());
             }
@@ -89,7 +101,9 @@ impl CaManager {
                 }
                 let had_next = self.rotation.next.is_some();
                 let delay = self.advance(published.as_ref(), replace).await;
-                wait = delay.unwrap_or(wait).min(next_check.saturating_duration_since(Instant::now()));
+                wait = delay
+                    .unwrap_or(wait)
+                    .min(next_check.saturating_duration_since(Instant::now()));
                 if had_next != self.rotation.next.is_some() {
                     is_shared = false;
                     continue;
@@ -121,7 +135,9 @@ impl CaManager {
         match store::load(&self.data, &self.domain) {
             Ok((Some(current), next)) => self.rotation.reload(current, next),
             Ok((None, _)) => {
-                tracing::error!("the CA was removed from the agent's Secret; the last one stays in use")
+                tracing::error!(
+                    "the CA was removed from the agent's Secret; the last one stays in use"
+                )
             }
             Err(error) => {
                 tracing::error!(error = %chain(&error), "the CA in the agent's Secret is invalid; the last one stays in use")

@@ -26,8 +26,14 @@ fn signing_ca(manager: &CaManager) -> CaId {
 
 /// The bundle as the federation returns it at `step`.
 fn published_at(manager: &mut CaManager, step: Step) -> Bundle {
-    let rotation = Some(Progress { step, target: RotationTarget::New });
-    Bundle { rotation, ..manager.rotation.trust(None, 1).bundle }
+    let rotation = Some(Progress {
+        step,
+        target: RotationTarget::New,
+    });
+    Bundle {
+        rotation,
+        ..manager.rotation.trust(None, 1).bundle
+    }
 }
 
 /// Writes a CA signed by `root` into the configured files.
@@ -52,8 +58,14 @@ async fn self_signed_ca_is_created_once_with_private_key_file() {
     let first = open(&data, &SelfSigned).await.unwrap();
     let second = open(&data, &SelfSigned).await.unwrap();
     assert_eq!(signing_ca(&first), signing_ca(&second));
-    assert_eq!(first.trust.borrow().bundle.authorities, second.trust.borrow().bundle.authorities);
-    let mode = std::fs::metadata(data.file("ca.key")).unwrap().permissions().mode();
+    assert_eq!(
+        first.trust.borrow().bundle.authorities,
+        second.trust.borrow().bundle.authorities
+    );
+    let mode = std::fs::metadata(data.file("ca.key"))
+        .unwrap()
+        .permissions()
+        .mode();
     assert_eq!(mode & 0o777, 0o600);
 }
 
@@ -69,7 +81,10 @@ async fn ca_rotation_survives_a_crash_between_file_writes() {
     // A restarted agent loads both CAs.
     let mut manager = open(&data, &SelfSigned).await.unwrap();
     assert_eq!(
-        (signing_ca(&manager), manager.rotation.trust(None, 1).bundle.incoming),
+        (
+            signing_ca(&manager),
+            manager.rotation.trust(None, 1).bundle.incoming
+        ),
         (old, Some(next.ca.id()))
     );
     // The agent crashed after it replaced the key and before it replaced the certificate.
@@ -88,10 +103,18 @@ async fn old_ca_is_kept_until_pending_handshakes_end() {
     manager.advance(Some(&requested), false).await;
     let next = manager.rotation.next.clone().unwrap().ca.id();
     let retiring = published_at(&mut manager, Step::Retiring);
-    assert!(manager.advance(Some(&retiring), false).await.is_some() && manager.rotation.next.is_some());
+    assert!(
+        manager.advance(Some(&retiring), false).await.is_some() && manager.rotation.next.is_some()
+    );
     tokio::time::advance(HANDSHAKE_TIMEOUT).await;
     assert_eq!(manager.advance(Some(&retiring), false).await, None);
-    assert_eq!((manager.rotation.current.ca.id(), manager.rotation.next.is_none()), (next, true));
+    assert_eq!(
+        (
+            manager.rotation.current.ca.id(),
+            manager.rotation.next.is_none()
+        ),
+        (next, true)
+    );
     assert_eq!(signing_ca(&open(&data, &SelfSigned).await.unwrap()), next);
 }
 
@@ -107,13 +130,22 @@ async fn configured_ca_is_used_at_first_start_and_rotated_after_a_change() {
     let requested = published_at(&mut manager, Step::Requested);
     manager.advance(Some(&requested), false).await;
     let problem = manager.problem.borrow().clone().unwrap();
-    assert!(problem.contains("replace the certificate and its key"), "{problem}");
+    assert!(
+        problem.contains("replace the certificate and its key"),
+        "{problem}"
+    );
     let (second, _) = write_configured_ca(&root, directory.path());
     assert!(manager.should_replace());
     tokio::time::advance(CHECK_INTERVAL).await;
     manager.advance(None, true).await;
-    assert_eq!(manager.rotation.next.as_ref().map(|next| next.ca.id()), Some(second));
-    assert_eq!((signing_ca(&manager), manager.problem.borrow().clone()), (first, None));
+    assert_eq!(
+        manager.rotation.next.as_ref().map(|next| next.ca.id()),
+        Some(second)
+    );
+    assert_eq!(
+        (signing_ca(&manager), manager.problem.borrow().clone()),
+        (first, None)
+    );
 }
 
 #[tokio::test]
@@ -121,14 +153,28 @@ async fn incomplete_ca_and_ca_of_other_domain_are_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let data = data(directory.path());
     open(&data, &SelfSigned).await.unwrap();
-    let other = CaManager::open(Arc::clone(&data), &"west.lab".parse().unwrap(), &SelfSigned, None).await;
+    let other = CaManager::open(
+        Arc::clone(&data),
+        &"west.lab".parse().unwrap(),
+        &SelfSigned,
+        None,
+    )
+    .await;
     assert!(matches!(other, Err(CaError::Trust { .. })));
     std::fs::remove_file(data.file("ca.key")).unwrap();
-    assert!(matches!(open(&data, &SelfSigned).await, Err(CaError::Incomplete { .. })));
+    assert!(matches!(
+        open(&data, &SelfSigned).await,
+        Err(CaError::Incomplete { .. })
+    ));
     std::fs::remove_file(data.file("ca.pem")).unwrap();
-    let missing =
-        CaSource::Files { cert: directory.path().join("no.pem"), key: directory.path().join("no.key") };
-    assert!(matches!(open(&data, &missing).await, Err(CaError::Incomplete { .. })));
+    let missing = CaSource::Files {
+        cert: directory.path().join("no.pem"),
+        key: directory.path().join("no.key"),
+    };
+    assert!(matches!(
+        open(&data, &missing).await,
+        Err(CaError::Incomplete { .. })
+    ));
 }
 
 /// Signs with `openssl x509 -req`, as operators with only a root certificate and key do.
@@ -144,7 +190,10 @@ fn openssl(directory: &Path, extensions: &str) -> CaSource {
 
 fn shell(script: &str) -> CaSource {
     let arguments = vec!["-c".to_owned(), script.to_owned()];
-    CaSource::Command(SigningCommand { program: "sh".into(), arguments })
+    CaSource::Command(SigningCommand {
+        program: "sh".into(),
+        arguments,
+    })
 }
 
 #[tokio::test]
@@ -160,39 +209,88 @@ async fn signing_command_signs_ca_whose_key_stays_with_the_agent() {
     assert_eq!(signing_ca(&open(&data, &command).await.unwrap()), first);
     let requested = published_at(&mut manager, Step::Requested);
     manager.advance(Some(&requested), false).await;
-    assert!(manager.rotation.next.as_ref().is_some_and(|next| next.ca.id() != first));
+    assert!(
+        manager
+            .rotation
+            .next
+            .as_ref()
+            .is_some_and(|next| next.ca.id() != first)
+    );
 }
 
 #[tokio::test]
 async fn failure_of_signing_command_is_reported() {
     let directory = tempfile::tempdir().unwrap();
     let data = data(directory.path());
-    let missing = SigningCommand { program: "/nowhere/sign".into(), arguments: vec![] };
+    let missing = SigningCommand {
+        program: "/nowhere/sign".into(),
+        arguments: vec![],
+    };
     for (source, expected) in [
         // The certificate lacks the CA extensions.
         (openssl(directory.path(), ""), "cannot be used"),
-        (shell("echo 'the vault is sealed' >&2; exit 3"), "exit status: 3: the vault is sealed"),
+        (
+            shell("echo 'the vault is sealed' >&2; exit 3"),
+            "exit status: 3: the vault is sealed",
+        ),
         (shell("true"), "cannot be used"),
         (CaSource::Command(missing), "cannot be run"),
     ] {
         let error = chain(&open(&data, &source).await.unwrap_err()).to_string();
         assert!(error.contains(expected), "{error}");
-        assert!(!data.file("ca.key").exists(), "nothing is stored after a failure");
+        assert!(
+            !data.file("ca.key").exists(),
+            "nothing is stored after a failure"
+        );
     }
 }
 
 #[tokio::test]
 async fn renewed_certificate_of_the_same_key_is_adopted_without_a_rotation() {
     let directory = tempfile::tempdir().unwrap();
-    let (cert, key) = (directory.path().join("tls.crt"), directory.path().join("tls.key"));
-    std::fs::write(&key, federation_trust::PrivateKey::generate().unwrap().to_pem().as_bytes()).unwrap();
+    let (cert, key) = (
+        directory.path().join("tls.crt"),
+        directory.path().join("tls.key"),
+    );
+    std::fs::write(
+        &key,
+        federation_trust::PrivateKey::generate()
+            .unwrap()
+            .to_pem()
+            .as_bytes(),
+    )
+    .unwrap();
     let issue = |days: &str| {
         let mut openssl = std::process::Command::new("openssl");
-        openssl.args(["req", "-x509", "-subj", "/CN=east", "-addext", "keyUsage=keyCertSign", "-days", days]);
-        assert!(openssl.arg("-key").arg(&key).arg("-out").arg(&cert).status().unwrap().success());
+        openssl.args([
+            "req",
+            "-x509",
+            "-subj",
+            "/CN=east",
+            "-addext",
+            "keyUsage=keyCertSign",
+            "-days",
+            days,
+        ]);
+        assert!(
+            openssl
+                .arg("-key")
+                .arg(&key)
+                .arg("-out")
+                .arg(&cert)
+                .status()
+                .unwrap()
+                .success()
+        );
     };
     issue("1");
-    let (data, files) = (data(directory.path()), CaSource::Files { cert: cert.clone(), key: key.clone() });
+    let (data, files) = (
+        data(directory.path()),
+        CaSource::Files {
+            cert: cert.clone(),
+            key: key.clone(),
+        },
+    );
     let mut manager = open(&data, &files).await.unwrap();
     let before = manager.rotation.trust(None, 1);
     assert!(!manager.adopt_renewed_certificate().unwrap());
@@ -204,5 +302,8 @@ async fn renewed_certificate_of_the_same_key_is_adopted_without_a_rotation() {
     assert_ne!(after.bundle.authorities, before.bundle.authorities);
     assert!(after.bundle.sequence > before.bundle.sequence && after.bundle.incoming.is_none());
     let restarted = open(&data, &files).await.unwrap();
-    assert_eq!(restarted.trust.borrow().bundle.authorities, after.bundle.authorities);
+    assert_eq!(
+        restarted.trust.borrow().bundle.authorities,
+        after.bundle.authorities
+    );
 }

@@ -7,7 +7,10 @@ use super::*;
 fn new_ca() -> StoredCa {
     let lifetime = Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600));
     let ca = DomainCa::create(&"east.lab".parse().unwrap(), lifetime).unwrap();
-    StoredCa { anchor: ca.ca_certificate(), ca: Arc::new(ca) }
+    StoredCa {
+        anchor: ca.ca_certificate(),
+        ca: Arc::new(ca),
+    }
 }
 
 fn at(step: Step, target: RotationTarget) -> Option<Progress> {
@@ -16,7 +19,10 @@ fn at(step: Step, target: RotationTarget) -> Option<Progress> {
 
 /// The bundle of `trust` as the federation returns it.
 fn published(trust: &ClusterTrust, rotation: Option<Progress>) -> Bundle {
-    Bundle { rotation, ..trust.bundle.clone() }
+    Bundle {
+        rotation,
+        ..trust.bundle.clone()
+    }
 }
 
 #[test]
@@ -37,31 +43,82 @@ fn next_ca_signs_only_after_all_clusters_trust_it() {
     for (progress, signer) in cases {
         let before = trust.bundle.clone();
         trust = rotation.trust(Some(&published(&trust, progress)), 100);
-        assert_eq!((trust.signing_ca.id(), trust.rotation), (signer, progress), "{progress:?}");
-        assert_eq!((trust.bundle.incoming, trust.bundle.authorities.len()), (Some(new_id), 2));
-        let first = if signer == old_id { &old.anchor } else { &new.anchor };
-        assert_eq!(trust.bundle.authorities.first(), Some(first), "the signing CA is first");
-        assert_eq!(trust.bundle.sequence > before.sequence, trust.bundle != before, "{progress:?}");
+        assert_eq!(
+            (trust.signing_ca.id(), trust.rotation),
+            (signer, progress),
+            "{progress:?}"
+        );
+        assert_eq!(
+            (trust.bundle.incoming, trust.bundle.authorities.len()),
+            (Some(new_id), 2)
+        );
+        let first = if signer == old_id {
+            &old.anchor
+        } else {
+            &new.anchor
+        };
+        assert_eq!(
+            trust.bundle.authorities.first(),
+            Some(first),
+            "the signing CA is first"
+        );
+        assert_eq!(
+            trust.bundle.sequence > before.sequence,
+            trust.bundle != before,
+            "{progress:?}"
+        );
     }
 }
 
 #[test]
 fn next_action_depends_on_step_and_stored_cas() {
-    let (one, two) = (CaRotation::new(new_ca(), None), CaRotation::new(new_ca(), Some(new_ca())));
+    let (one, two) = (
+        CaRotation::new(new_ca(), None),
+        CaRotation::new(new_ca(), Some(new_ca())),
+    );
     let retiring = |target| at(Step::Retiring, target);
     let cases = [
         (&one, None, false, Action::None),
         (&one, None, true, Action::ObtainNext),
-        (&one, at(Step::Requested, RotationTarget::New), false, Action::ObtainNext),
-        (&one, at(Step::Removed, RotationTarget::New), true, Action::None),
+        (
+            &one,
+            at(Step::Requested, RotationTarget::New),
+            false,
+            Action::ObtainNext,
+        ),
+        (
+            &one,
+            at(Step::Removed, RotationTarget::New),
+            true,
+            Action::None,
+        ),
         (&one, retiring(RotationTarget::New), false, Action::None),
         (&two, None, true, Action::None),
-        (&two, at(Step::Active, RotationTarget::New), false, Action::None),
-        (&two, retiring(RotationTarget::New), false, Action::Finish(RotationTarget::New)),
-        (&two, retiring(RotationTarget::Old), false, Action::Finish(RotationTarget::Old)),
+        (
+            &two,
+            at(Step::Active, RotationTarget::New),
+            false,
+            Action::None,
+        ),
+        (
+            &two,
+            retiring(RotationTarget::New),
+            false,
+            Action::Finish(RotationTarget::New),
+        ),
+        (
+            &two,
+            retiring(RotationTarget::Old),
+            false,
+            Action::Finish(RotationTarget::Old),
+        ),
     ];
     for (rotation, progress, replace, action) in cases {
-        assert_eq!(rotation.next_action(progress, replace), action, "{progress:?}, replace: {replace}");
+        assert_eq!(
+            rotation.next_action(progress, replace),
+            action,
+            "{progress:?}, replace: {replace}"
+        );
     }
 }
 
@@ -69,17 +126,29 @@ fn next_action_depends_on_step_and_stored_cas() {
 fn removed_ca_is_retired_and_remaining_ca_is_not() {
     for keep_new in [true, false] {
         let (old, new) = (new_ca(), new_ca());
-        let (remaining, removed) =
-            if keep_new { (new.clone(), old.clone()) } else { (old.clone(), new.clone()) };
+        let (remaining, removed) = if keep_new {
+            (new.clone(), old.clone())
+        } else {
+            (old.clone(), new.clone())
+        };
         let mut rotation = CaRotation::new(old, Some(new));
         let before = rotation.trust(None, 100);
         rotation.finish(remaining.clone());
-        let trust = rotation.trust(Some(&published(&before, at(Step::Retiring, RotationTarget::New))), 100);
+        let trust = rotation.trust(
+            Some(&published(&before, at(Step::Retiring, RotationTarget::New))),
+            100,
+        );
         assert_eq!(trust.bundle.retired, [removed.ca.id()].into());
-        assert_eq!((trust.signing_ca.id(), trust.bundle.incoming), (remaining.ca.id(), None));
+        assert_eq!(
+            (trust.signing_ca.id(), trust.bundle.incoming),
+            (remaining.ca.id(), None)
+        );
         // A restarted agent publishes the same bundle.
         let mut restarted = CaRotation::new(remaining, None);
-        assert_eq!(restarted.trust(Some(&published(&trust, None)), 999).bundle, trust.bundle);
+        assert_eq!(
+            restarted.trust(Some(&published(&trust, None)), 999).bundle,
+            trust.bundle
+        );
     }
 }
 
@@ -89,7 +158,11 @@ fn changed_bundle_has_higher_sequence() {
     assert_eq!(rotation.trust(None, 100).bundle.sequence, 100);
     let published = Bundle::new("east.lab".parse().unwrap(), vec![], 500, 1);
     assert_eq!(rotation.trust(Some(&published), 100).bundle.sequence, 501);
-    assert_eq!(rotation.trust(Some(&published), 900).bundle.sequence, 501, "the bundle did not change");
+    assert_eq!(
+        rotation.trust(Some(&published), 900).bundle.sequence,
+        501,
+        "the bundle did not change"
+    );
 }
 
 #[test]
@@ -97,7 +170,12 @@ fn replica_with_outdated_files_confirms_nothing_and_signs_with_a_trusted_ca() {
     let (old, new) = (new_ca(), new_ca());
     let both = CaRotation::new(old.clone(), Some(new.clone())).trust(None, 100);
     let announced = published(&both, at(Step::Announced, RotationTarget::New));
-    assert_eq!(CaRotation::new(old.clone(), None).trust(Some(&announced), 100).rotation, None);
+    assert_eq!(
+        CaRotation::new(old.clone(), None)
+            .trust(Some(&announced), 100)
+            .rotation,
+        None
+    );
 
     let finished = CaRotation::new(new.clone(), None).trust(None, 200);
     let removed = published(&finished, at(Step::Removed, RotationTarget::New));
@@ -110,5 +188,11 @@ fn next_leader_retires_the_ca_that_the_last_one_removed() {
     let (old, new) = (new_ca(), new_ca());
     let both = CaRotation::new(old.clone(), Some(new.clone())).trust(None, 100);
     let retiring = published(&both, at(Step::Retiring, RotationTarget::New));
-    assert_eq!(CaRotation::new(new, None).trust(Some(&retiring), 100).bundle.retired, [old.ca.id()].into());
+    assert_eq!(
+        CaRotation::new(new, None)
+            .trust(Some(&retiring), 100)
+            .bundle
+            .retired,
+        [old.ca.id()].into()
+    );
 }

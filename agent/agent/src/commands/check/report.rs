@@ -23,7 +23,10 @@ impl Report {
         self.ok &= ok;
         let observed = observed.into();
         let line = match self.output {
-            Output::Text => format!("{} {step}: {observed}", if ok { "ok     " } else { "MISSING" }),
+            Output::Text => format!(
+                "{} {step}: {observed}",
+                if ok { "ok     " } else { "MISSING" }
+            ),
             Output::Json => json!({"step": step, "ok": ok, "observed": observed}).to_string(),
         };
         // A closed pipe (`| head`) is no failure; `println!` would panic.

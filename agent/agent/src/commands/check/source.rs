@@ -24,7 +24,8 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Runs the source until all objects are listed, and reports them.
 pub(super) async fn kubernetes(client: &Client, config: &KubernetesConfig, report: &mut Report) {
     // A temporary directory, because the check must not write the snapshot of an agent.
-    let directory = std::env::temp_dir().join(format!("isthmus-check-{:016x}", rand::random::<u64>()));
+    let directory =
+        std::env::temp_dir().join(format!("isthmus-check-{:016x}", rand::random::<u64>()));
     if let Err(error) = federation_kit::files::create_private_dir(&directory) {
         return report.step("objects", false, chain(&error).to_string());
     }
@@ -47,12 +48,20 @@ async fn watch_kubernetes(
     config: &KubernetesConfig,
     report: &mut Report,
 ) {
-    let Feeds { state, mut observed, gateways, mut mesh } = feeds;
+    let Feeds {
+        state,
+        mut observed,
+        gateways,
+        mut mesh,
+    } = feeds;
     let status = source.status();
     let (trigger, watcher) = drain::channel();
     let running = source.run(watcher);
     let listed = tokio::time::timeout(LIST_TIMEOUT, async {
-        observed.wait_for(|observed| observed.complete).await.is_ok()
+        observed
+            .wait_for(|observed| observed.complete)
+            .await
+            .is_ok()
             && (config.sidecars.is_none() || mesh.wait_for(Option::is_some).await.is_ok())
     });
     let complete = tokio::select! {
@@ -93,8 +102,11 @@ async fn watch_kubernetes(
     }
     let gateways = Arc::clone(&gateways.borrow());
     let service = &config.gateway_service;
-    let addresses: Vec<String> =
-        gateways.external.iter().map(|gateway| gateway.address.to_string()).collect();
+    let addresses: Vec<String> = gateways
+        .external
+        .iter()
+        .map(|gateway| gateway.address.to_string())
+        .collect();
     match &gateways.problem {
         Some(problem) => report.step("gateways", false, format!("Service {service}: {problem}")),
         None => report.step(
@@ -111,7 +123,11 @@ async fn watch_kubernetes(
 
 fn crds(found: &Capabilities, report: &mut Report) {
     let kinds = [
-        ("ServiceExport", found.exports.map(McsVersion::as_str), "services cannot be exported"),
+        (
+            "ServiceExport",
+            found.exports.map(McsVersion::as_str),
+            "services cannot be exported",
+        ),
         (
             "ServiceImport",
             found.imports.map(McsVersion::as_str),
@@ -140,19 +156,29 @@ fn objects(state: &watch::Receiver<Arc<SourceState>>, report: &mut Report) {
     problems(state.problems.iter().cloned(), report);
     if state.ok() {
         let (exports, namespaces) = (state.objects.exports.len(), state.objects.namespaces.len());
-        report.step("objects", true, format!("{exports} ServiceExports in {namespaces} namespaces"));
+        report.step(
+            "objects",
+            true,
+            format!("{exports} ServiceExports in {namespaces} namespaces"),
+        );
     }
 }
 
 fn problems(found: impl Iterator<Item = Problem>, report: &mut Report) {
     for problem in found {
-        report.step("objects", problem.severity == Severity::Warning, problem.to_string());
+        report.step(
+            "objects",
+            problem.severity == Severity::Warning,
+            problem.to_string(),
+        );
     }
 }
 
 /// Reads the directory once and reports its objects.
 pub(super) async fn files(config: &Config, report: &mut Report) {
-    let SourceConfig::Files(directory) = &config.source else { return };
+    let SourceConfig::Files(directory) = &config.source else {
+        return;
+    };
     let (source, mut state) = match FilesSource::open(directory, None) {
         Ok(opened) => opened,
         Err(error) => return report.step("objects", false, chain(&error).to_string()),
@@ -168,5 +194,9 @@ pub(super) async fn files(config: &Config, report: &mut Report) {
 }
 
 fn format_addresses(addresses: &[String]) -> String {
-    if addresses.is_empty() { "none yet".to_owned() } else { addresses.join(", ") }
+    if addresses.is_empty() {
+        "none yet".to_owned()
+    } else {
+        addresses.join(", ")
+    }
 }

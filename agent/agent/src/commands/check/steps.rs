@@ -24,16 +24,26 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Reports missing permissions. Write permissions are optional if the MCS controller is disabled.
 pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, report: &mut Report) {
-    let coredns = config.coredns.map(|_| [Scope::KubeSystem, Scope::DnsOperator]);
+    let coredns = config
+        .coredns
+        .map(|_| [Scope::KubeSystem, Scope::DnsOperator]);
     let sidecars = config.sidecars.as_ref().map(|_| Scope::Sidecars);
-    let ingress =
-        config.sidecars.as_ref().and_then(|sidecars| sidecars.ingress.as_ref()).map(|_| Scope::Ingress);
+    let ingress = config
+        .sidecars
+        .as_ref()
+        .and_then(|sidecars| sidecars.ingress.as_ref())
+        .map(|_| Scope::Ingress);
     let optional: Vec<Scope> = coredns
         .into_iter()
         .flatten()
         .chain(sidecars)
         .chain(ingress)
-        .chain(config.mesh_settings().may_read_secrets().then_some(Scope::Secrets))
+        .chain(
+            config
+                .mesh_settings()
+                .may_read_secrets()
+                .then_some(Scope::Secrets),
+        )
         .chain(config.replica.as_ref().map(|_| Scope::Replicas))
         .collect();
     match permissions::missing_permissions(client, &config.namespace, &optional).await {
@@ -42,9 +52,16 @@ pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, repo
         }
         Ok(missing) => {
             for missing in missing {
-                let reads = missing.verbs.iter().any(|verb| matches!(*verb, "get" | "list" | "watch"));
+                let reads = missing
+                    .verbs
+                    .iter()
+                    .any(|verb| matches!(*verb, "get" | "list" | "watch"));
                 let required = config.write || reads;
-                let note = if required { "" } else { " (not needed: write = false)" };
+                let note = if required {
+                    ""
+                } else {
+                    " (not needed: write = false)"
+                };
                 report.step("permissions", !required, format!("{missing}{note}"));
             }
         }
@@ -60,12 +77,27 @@ pub(super) async fn membership(
     report: &mut Report,
 ) {
     let name = format!("Secret {}/{IDENTITY_SECRET}", kubernetes.namespace);
-    match SecretStore::new(client.clone(), kubernetes.namespace.to_string(), IDENTITY_SECRET).load().await {
+    match SecretStore::new(
+        client.clone(),
+        kubernetes.namespace.to_string(),
+        IDENTITY_SECRET,
+    )
+    .load()
+    .await
+    {
         Ok(Some(files)) if files.contains_key("membership.json") => {
-            report.step("membership", true, format!("joined; credentials are in {name}"));
+            report.step(
+                "membership",
+                true,
+                format!("joined; credentials are in {name}"),
+            );
         }
         Ok(_) => match joining::check_token(config) {
-            Ok(()) => report.step("membership", true, "not joined yet; a join token is configured"),
+            Ok(()) => report.step(
+                "membership",
+                true,
+                "not joined yet; a join token is configured",
+            ),
             Err(error) => report.step("membership", false, chain(&error).to_string()),
         },
         Err(error) => report.step("membership", false, chain(&error).to_string()),
@@ -79,17 +111,27 @@ pub(super) fn ca(config: &Config, report: &mut Report) {
         CaSource::SelfSigned | CaSource::Command(_) => None,
     };
     for path in std::iter::once(config.data_dir.join("ca.pem")).chain(configured) {
-        let Ok(text) = std::fs::read_to_string(&path) else { continue };
+        let Ok(text) = std::fs::read_to_string(&path) else {
+            continue;
+        };
         let path = path.display();
-        let lifetime = read_certificates(&text).ok().and_then(|chain| lifetime_of(chain.first()?).ok());
+        let lifetime = read_certificates(&text)
+            .ok()
+            .and_then(|chain| lifetime_of(chain.first()?).ok());
         let Some(lifetime) = lifetime else {
-            report.step("authority", false, format!("{path} does not contain a valid certificate"));
+            report.step(
+                "authority",
+                false,
+                format!("{path} does not contain a valid certificate"),
+            );
             continue;
         };
         let hours = remaining(system_time(lifetime.not_after)) / 3_600.0;
         let (ok, expiry) = match hours {
             ..0.0 => (false, "has expired; see docs/tasks/trust.md".to_owned()),
-            0.0..EXPIRY_WARNING_HOURS => (true, format!("expires in {hours:.0} hours; rotate the CA")),
+            0.0..EXPIRY_WARNING_HOURS => {
+                (true, format!("expires in {hours:.0} hours; rotate the CA"))
+            }
             _ => (true, format!("expires in {:.0} days", hours / 24.0)),
         };
         report.step("authority", ok, format!("{path} {expiry}"));
@@ -112,6 +154,7 @@ pub(super) async fn servers(config: &Config, report: &mut Report) {
         };
         results.push(format!("{server}: {result}"));
     }
-    results.extend(proxy.map(|proxy| format!("hosts outside of NO_PROXY use the HTTP proxy {proxy}")));
+    results
+        .extend(proxy.map(|proxy| format!("hosts outside of NO_PROXY use the HTTP proxy {proxy}")));
     report.step("servers", reachable, results.join("; "));
 }

@@ -51,7 +51,10 @@ pub(super) fn certificate_lifetime(problems: &mut Problems, seconds: Option<u64>
     if !(MIN_CERTIFICATE_SECONDS..=30 * DAY).contains(&seconds) {
         problems.add(
             "ca.leaf_seconds",
-            format!("{seconds} is not between {MIN_CERTIFICATE_SECONDS} and {}", 30 * DAY),
+            format!(
+                "{seconds} is not between {MIN_CERTIFICATE_SECONDS} and {}",
+                30 * DAY
+            ),
         );
     }
     Duration::from_secs(seconds)
@@ -63,15 +66,27 @@ pub(super) fn workloads(
     given: Vec<RawWorkload>,
 ) -> Vec<FileWorkload> {
     if given.len() > MAX_WORKLOADS {
-        problems.add("workloads", format!("{} given, at most {MAX_WORKLOADS} are allowed", given.len()));
+        problems.add(
+            "workloads",
+            format!("{} given, at most {MAX_WORKLOADS} are allowed", given.len()),
+        );
     }
     let mut workloads: Vec<FileWorkload> = Vec::new();
     for (index, raw) in given.into_iter().enumerate() {
-        if workloads.iter().any(|other| other.directory == raw.directory) {
-            problems.add(&format!("workloads[{index}].directory"), "is used by another workload");
+        if workloads
+            .iter()
+            .any(|other| other.directory == raw.directory)
+        {
+            problems.add(
+                &format!("workloads[{index}].directory"),
+                "is used by another workload",
+            );
         }
         match workload_id(domain, &raw.namespace, &raw.service_account) {
-            Ok(id) => workloads.push(FileWorkload { id, directory: raw.directory }),
+            Ok(id) => workloads.push(FileWorkload {
+                id,
+                directory: raw.directory,
+            }),
             Err(problem) => problems.add(&format!("workloads[{index}]"), problem),
         }
     }
@@ -96,15 +111,27 @@ pub(super) fn listen(
 
 pub(super) fn upstreams(problems: &mut Problems, given: &[String]) -> Vec<SocketAddr> {
     if given.len() > MAX_UPSTREAMS {
-        problems.add("dns.upstream", format!("{} given, at most {MAX_UPSTREAMS} are allowed", given.len()));
+        problems.add(
+            "dns.upstream",
+            format!("{} given, at most {MAX_UPSTREAMS} are allowed", given.len()),
+        );
     }
-    given.iter().filter_map(|text| problems.parse("dns.upstream", text)).collect()
+    given
+        .iter()
+        .filter_map(|text| problems.parse("dns.upstream", text))
+        .collect()
 }
 
 /// The gateways with an address, and those with a host name.
-pub(super) fn gateways(problems: &mut Problems, given: &[RawGateway]) -> (Vec<Gateway>, Vec<NamedGateway>) {
+pub(super) fn gateways(
+    problems: &mut Problems,
+    given: &[RawGateway],
+) -> (Vec<Gateway>, Vec<NamedGateway>) {
     if given.len() > MAX_GATEWAYS {
-        problems.add("gateways", format!("{} given, at most {MAX_GATEWAYS} are allowed", given.len()));
+        problems.add(
+            "gateways",
+            format!("{} given, at most {MAX_GATEWAYS} are allowed", given.len()),
+        );
     }
     let mut gateways: Vec<Gateway> = Vec::new();
     let mut named: Vec<NamedGateway> = Vec::new();
@@ -113,14 +140,23 @@ pub(super) fn gateways(problems: &mut Problems, given: &[RawGateway]) -> (Vec<Ga
         let zone = problems.parse_some(&key("zone"), raw.zone.as_deref());
         let weight = raw.weight.unwrap_or(1);
         if !(1..=1_000).contains(&weight) {
-            problems.add(&key("weight"), format!("{weight} is not between 1 and 1000"));
+            problems.add(
+                &key("weight"),
+                format!("{weight} is not between 1 and 1000"),
+            );
         }
         let Some(zone) = zone else { continue };
         if let Some(host) = named_host(&raw.address) {
-            named.push(NamedGateway { zone, weight, ..host });
+            named.push(NamedGateway {
+                zone,
+                weight,
+                ..host
+            });
             continue;
         }
-        let Some(address) = problems.parse::<SocketAddr>(&key("address"), &raw.address) else { continue };
+        let Some(address) = problems.parse::<SocketAddr>(&key("address"), &raw.address) else {
+            continue;
+        };
         if address.port() == 0 || address.ip().is_unspecified() {
             problems.add(
                 &key("address"),
@@ -130,7 +166,11 @@ pub(super) fn gateways(problems: &mut Problems, given: &[RawGateway]) -> (Vec<Ga
         if gateways.iter().any(|other| other.address == address) {
             problems.add(&key("address"), format!("{address} is listed twice"));
         }
-        gateways.push(Gateway { address, zone, weight });
+        gateways.push(Gateway {
+            address,
+            zone,
+            weight,
+        });
     }
     (gateways, named)
 }
@@ -139,9 +179,13 @@ pub(super) fn gateways(problems: &mut Problems, given: &[RawGateway]) -> (Vec<Ga
 fn named_host(text: &str) -> Option<NamedGateway> {
     let (host, port) = text.trim().rsplit_once(':')?;
     let is_label = |label: &str| {
-        !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
+        !label.is_empty()
+            && label
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
     };
-    let is_name = host.trim_end_matches('.').split('.').all(is_label) && host.parse::<IpAddr>().is_err();
+    let is_name =
+        host.trim_end_matches('.').split('.').all(is_label) && host.parse::<IpAddr>().is_err();
     let named = NamedGateway::new(host.parse().ok()?, port.parse().ok()?);
     is_name.then_some(named)
 }
@@ -150,7 +194,11 @@ fn named_host(text: &str) -> Option<NamedGateway> {
 pub(super) fn source(
     problems: &mut Problems,
     given: Source,
-    (control, ports, sidecars): (Option<RawControl>, Option<RawGatewayPorts>, Option<RawSidecars>),
+    (control, ports, sidecars): (
+        Option<RawControl>,
+        Option<RawGatewayPorts>,
+        Option<RawSidecars>,
+    ),
     environment: &Environment,
 ) -> Option<SourceConfig> {
     match (given.files, given.kubernetes) {
@@ -167,7 +215,10 @@ pub(super) fn source(
                 Some(sidecars) => Some(sidecars?),
                 None => None,
             };
-            Some(SourceConfig::Kubernetes(Box::new(KubernetesConfig { sidecars, ..config })))
+            Some(SourceConfig::Kubernetes(Box::new(KubernetesConfig {
+                sidecars,
+                ..config
+            })))
         }
         (Some(files), None) => {
             let given = [
@@ -183,7 +234,10 @@ pub(super) fn source(
             Some(SourceConfig::Files(files))
         }
         (None, None) | (Some(_), Some(_)) => {
-            problems.add("source", "give either `files` or a table [source.kubernetes]");
+            problems.add(
+                "source",
+                "give either `files` or a table [source.kubernetes]",
+            );
             None
         }
     }
@@ -197,7 +251,9 @@ pub(super) fn families(
 ) -> Vec<IpFamily> {
     let both = || vec![IpFamily::IPv4, IpFamily::IPv6];
     let Some(given) = given else {
-        let pod = problems.take("ip_families", environment.families()).unwrap_or_default();
+        let pod = problems
+            .take("ip_families", environment.families())
+            .unwrap_or_default();
         return if pod.is_empty() { both() } else { pod };
     };
     let mut families: Vec<IpFamily> = Vec::new();
@@ -219,7 +275,10 @@ pub(super) fn vip_view(
         Some(OneOrMany::One(text)) => vec![text],
         Some(OneOrMany::Many(texts)) => texts,
     };
-    let blocks: Vec<Option<IpNet>> = texts.iter().map(|text| problems.parse("vip_view", text)).collect();
+    let blocks: Vec<Option<IpNet>> = texts
+        .iter()
+        .map(|text| problems.parse("vip_view", text))
+        .collect();
     let blocks: Vec<IpNet> = blocks.into_iter().collect::<Option<_>>()?;
     problems.take("vip_view", VipView::new(families, &blocks))
 }

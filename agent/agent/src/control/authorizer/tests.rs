@@ -24,7 +24,11 @@ fn gateway_account() -> Result<AccountName, TokenReviewError> {
 async fn open_stream_ends_when_its_token_becomes_invalid() {
     let reviewer = Arc::new(FakeReviewer(Mutex::new(gateway_account)));
     let accounts = BTreeSet::from([gateway_account().unwrap()]);
-    let authorizer = CallAuthorizer::new(Arc::clone(&reviewer) as _, accounts, &mut Registry::default());
+    let authorizer = CallAuthorizer::new(
+        Arc::clone(&reviewer) as _,
+        accounts,
+        &mut Registry::default(),
+    );
     let mut headers = HeaderMap::new();
     headers.insert(AUTHORIZATION, "Bearer secret".parse().unwrap());
     let call = authorizer.authorize(&headers, None).await.unwrap();
@@ -34,16 +38,24 @@ async fn open_stream_ends_when_its_token_becomes_invalid() {
     let hours = Duration::from_secs(3 * 3_600);
     assert!(tokio::time::timeout(hours, &mut revoked).await.is_err());
     *reviewer.0.lock().unwrap() = || Err(TokenReviewError::Unavailable("unreachable".into()));
-    assert!(tokio::time::timeout(hours, &mut revoked).await.is_err(), "an outage ends no stream");
+    assert!(
+        tokio::time::timeout(hours, &mut revoked).await.is_err(),
+        "an outage ends no stream"
+    );
     *reviewer.0.lock().unwrap() = || Err(TokenReviewError::Invalid("pod deleted".into()));
-    let status = tokio::time::timeout(REVIEW_INTERVAL, &mut revoked).await.unwrap();
+    let status = tokio::time::timeout(REVIEW_INTERVAL, &mut revoked)
+        .await
+        .unwrap();
     assert_eq!(status.code(), tonic::Code::Unauthenticated);
     assert_eq!(authorizer.refusals(CallRefusal::InvalidToken), 1);
     assert_eq!(authorizer.refusals(CallRefusal::ReviewUnavailable), 0);
     *reviewer.0.lock().unwrap() = || Err(TokenReviewError::Expired);
     call.revoked().await;
     assert_eq!(
-        CallRefusal::ALL.map(|reason| authorizer.refusals(reason)).iter().sum::<u64>(),
+        CallRefusal::ALL
+            .map(|reason| authorizer.refusals(reason))
+            .iter()
+            .sum::<u64>(),
         1,
         "expiry is routine"
     );
@@ -72,10 +84,25 @@ fn invented_tokens_of_one_source_do_not_delay_another() {
         CallAuthorizer::new(reviewer, BTreeSet::new(), &mut Registry::default()).for_all_accounts();
     let [invented, valid] = ["Bearer invented", "Bearer valid"]
         .map(|value| HeaderMap::from_iter([(AUTHORIZATION, value.parse().unwrap())]));
-    let mut flood: Vec<_> =
-        (0..1_000).map(|_| authorizer.authorize(&invented, "2001:db8::1".parse().ok()).boxed()).collect();
-    assert!(flood.iter_mut().all(|request| request.now_or_never().is_none()));
-    assert!(authorizer.authorize(&valid, "2001:db8::2".parse().ok()).now_or_never().unwrap().is_ok());
+    let mut flood: Vec<_> = (0..1_000)
+        .map(|_| {
+            authorizer
+                .authorize(&invented, "2001:db8::1".parse().ok())
+                .boxed()
+        })
+        .collect();
+    assert!(
+        flood
+            .iter_mut()
+            .all(|request| request.now_or_never().is_none())
+    );
+    assert!(
+        authorizer
+            .authorize(&valid, "2001:db8::2".parse().ok())
+            .now_or_never()
+            .unwrap()
+            .is_ok()
+    );
     drop(flood);
     assert!(authorizer.queues.unwrap().is_empty());
 }

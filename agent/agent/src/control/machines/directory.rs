@@ -21,7 +21,10 @@ use crate::control::nodes::NodeControlService;
 impl MachineDirectory for NodeControlService {
     type WatchStream = BoxStream<'static, Result<Machines, Status>>;
 
-    async fn watch(&self, request: Request<MachinesRequest>) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(
+        &self,
+        request: Request<MachinesRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
         let caller = request
             .extensions()
             .get::<ProxyAccount>()
@@ -45,27 +48,44 @@ impl MachineDirectory for NodeControlService {
 }
 
 fn directory(ir: &Ir) -> Machines {
-    let machines: Vec<_> = ir.nodes.keys().filter_map(|name| ir.machine(name)).collect();
+    let machines: Vec<_> = ir
+        .nodes
+        .keys()
+        .filter_map(|name| ir.machine(name))
+        .collect();
     let views = machines.iter().map(|(machine, _)| ir.for_workload(machine));
-    let common = views.clone().take(1).flat_map(|view| view.layers().common.values());
+    let common = views
+        .clone()
+        .take(1)
+        .flat_map(|view| view.layers().common.values());
     let backends = common
         .chain(views.flat_map(ClientView::own_backends))
         .filter(|backend| backend.id.domain != Domain::External);
     let local = backends
         .flat_map(|backend| backend.port.endpoints())
         .filter(|endpoint| endpoint.cluster == ir.trust().cluster);
-    let endpoints: BTreeMap<_, _> =
-        local.map(|endpoint| (endpoint.address, endpoint.workload.as_deref())).collect();
-    let policies = endpoints
-        .iter()
-        .filter_map(|(address, &workload)| Some((*address, ir.policies.get(&class(ir, workload?)?))));
-    let by_address: Vec<_> = policies.filter(|(_, policies)| policies.http.reads_addresses()).collect();
+    let endpoints: BTreeMap<_, _> = local
+        .map(|endpoint| (endpoint.address, endpoint.workload.as_deref()))
+        .collect();
+    let policies = endpoints.iter().filter_map(|(address, &workload)| {
+        Some((*address, ir.policies.get(&class(ir, workload?)?)))
+    });
+    let by_address: Vec<_> = policies
+        .filter(|(_, policies)| policies.http.reads_addresses())
+        .collect();
     Machines {
         machines: machines
             .iter()
-            .filter_map(|(pod, entry)| Some((entry.key_hash.clone()?, machine(ir, pod, &by_address))))
+            .filter_map(|(pod, entry)| {
+                Some((entry.key_hash.clone()?, machine(ir, pod, &by_address)))
+            })
             .collect(),
-        endpoints: endpoints.keys().map(ToString::to_string).collect::<BTreeSet<_>>().into_iter().collect(),
+        endpoints: endpoints
+            .keys()
+            .map(ToString::to_string)
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .collect(),
     }
 }
 
@@ -74,25 +94,52 @@ fn class(ir: &Ir, workload: &Workload) -> Option<WorkloadClass> {
     if workload.mode.has_proxy() {
         return Some(workload.class());
     }
-    Some(ir.ingress(&format!("{}/{}", workload.namespace, workload.info.name))?.class.clone())
+    Some(
+        ir.ingress(&format!("{}/{}", workload.namespace, workload.info.name))?
+            .class
+            .clone(),
+    )
 }
 
 /// A tunnel hides the address of the machine. So policies that read addresses must allow all its traffic with the real one.
-fn machine(ir: &Ir, pod: &Workload, by_address: &[(SocketAddr, Arc<EffectivePolicies>)]) -> Machine {
+fn machine(
+    ir: &Ir,
+    pod: &Workload,
+    by_address: &[(SocketAddr, Arc<EffectivePolicies>)],
+) -> Machine {
     let (id, source) = (&pod.id, pod.addresses.first().copied());
     let denied = by_address.iter().filter_map(|(endpoint, policies)| {
-        let connection =
-            Connection { source, destination: Some(endpoint.ip()), server_name: None, serial: None };
-        let call =
-            Call { client: Some(id), port: endpoint.port().try_into().ok()?, sent: Sent::Any, connection };
-        (policies.decide(&ir.trust().trust_domain, call).verdict != Verdict::Allowed).then_some(endpoint)
+        let connection = Connection {
+            source,
+            destination: Some(endpoint.ip()),
+            server_name: None,
+            serial: None,
+        };
+        let call = Call {
+            client: Some(id),
+            port: endpoint.port().try_into().ok()?,
+            sent: Sent::Any,
+            connection,
+        };
+        (policies.decide(&ir.trust().trust_domain, call).verdict != Verdict::Allowed)
+            .then_some(endpoint)
     });
     let denied: Vec<_> = denied.collect();
-    let others = || denied.iter().map(|endpoint| endpoint.ip()).filter(|address| Some(*address) != source);
+    let others = || {
+        denied
+            .iter()
+            .map(|endpoint| endpoint.ip())
+            .filter(|address| Some(*address) != source)
+    };
     let routing = ir
         .waypoints
         .values()
         .filter(|waypoint| others().any(|address| waypoint.addresses.contains(&address)));
-    let all = routing.flat_map(|waypoint| &waypoint.endpoints).chain(denied.iter().copied());
-    Machine { identity: id.to_string(), denied: all.map(ToString::to_string).collect() }
+    let all = routing
+        .flat_map(|waypoint| &waypoint.endpoints)
+        .chain(denied.iter().copied());
+    Machine {
+        identity: id.to_string(),
+        denied: all.map(ToString::to_string).collect(),
+    }
 }

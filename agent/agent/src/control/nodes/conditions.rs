@@ -28,14 +28,19 @@ impl PodConditions {
                 .borrow_and_update()
                 .as_ref()
                 .and_then(|published| published.ir.nodes.get(proxy).cloned());
-            let (redirected, mut has_failed) = (reported.borrow_and_update().redirected.clone(), false);
+            let (redirected, mut has_failed) =
+                (reported.borrow_and_update().redirected.clone(), false);
             for (uid, pod) in node.iter().flat_map(|node| &node.pods) {
                 let condition = pod.network.as_ref().and_then(|network| network.condition);
-                let Some(&status) = redirected.get(uid).filter(|status| condition != Some(**status)) else {
+                let Some(&status) = redirected
+                    .get(uid)
+                    .filter(|status| condition != Some(**status))
+                else {
                     continue;
                 };
                 if let Err(error) =
-                    pod_condition::set(&self.0, pod.namespace.as_str(), &pod.name, uid, status).await
+                    pod_condition::set(&self.0, pod.namespace.as_str(), &pod.name, uid, status)
+                        .await
                 {
                     tracing::warn!(namespace = %pod.namespace, pod = %pod.name, error = %chain(&error), "cannot set the ambient condition, retrying");
                     has_failed = true;

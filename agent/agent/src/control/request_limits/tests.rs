@@ -18,14 +18,29 @@ const NOW: UnixMillis = UnixMillis(1);
 
 fn replica() -> RequestLimits {
     let clock = Arc::new(|| NOW);
-    RequestLimits::new(watch::channel(None).1, RequestCounts::default(), clock, &mut Registry::default())
+    RequestLimits::new(
+        watch::channel(None).1,
+        RequestCounts::default(),
+        clock,
+        &mut Registry::default(),
+    )
 }
 
 /// Counts a request against a limit of two.
 async fn allows(replica: &RequestLimits) -> bool {
-    let count = RequestCount { counter: Counter::new("demo/limits/0", "", 60_000, NOW), requests: 2 };
-    let limit = Limit { count: Some((&count).into()), is_shared: false, is_strict: false };
-    let request = CountRequest { limits: vec![limit], namespace: "demo".to_owned() };
+    let count = RequestCount {
+        counter: Counter::new("demo/limits/0", "", 60_000, NOW),
+        requests: 2,
+    };
+    let limit = Limit {
+        count: Some((&count).into()),
+        is_shared: false,
+        is_strict: false,
+    };
+    let request = CountRequest {
+        limits: vec![limit],
+        namespace: "demo".to_owned(),
+    };
     matches!(replica.decide(request).await.unwrap(), Counted::Allowed)
 }
 
@@ -34,7 +49,11 @@ async fn replicas_share_a_limit_while_one_of_them_leads() {
     // A blocking task keeps the paused clock from reaching `LEADER_TIMEOUT`.
     let (_running, stopped) = std::sync::mpsc::channel::<()>();
     tokio::task::spawn_blocking(move || stopped.recv());
-    let (leader, role, (_trigger, drain)) = (replica(), watch::Sender::new(Role::Leader), drain::channel());
+    let (leader, role, (_trigger, drain)) = (
+        replica(),
+        watch::Sender::new(Role::Leader),
+        drain::channel(),
+    );
     let service = LeaderService {
         role: role.subscribe(),
         plane: DataPlane::default(),
@@ -44,19 +63,40 @@ async fn replicas_share_a_limit_while_one_of_them_leads() {
     };
     let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
     let url = format!("http://{}", incoming.local_addr().unwrap());
-    tokio::spawn(Server::builder().add_service(LeaderServer::new(service)).serve_with_incoming(incoming));
+    tokio::spawn(
+        Server::builder()
+            .add_service(LeaderServer::new(service))
+            .serve_with_incoming(incoming),
+    );
     let link = watch::Sender::new(Some(LeaderClient::connect(url).await.unwrap()));
     let follower = replica().with_leader(link.subscribe());
 
     // A replica of the previous release, which sends no namespace, has used all counters.
     let limit = |client: usize| {
         let counter = Counter::new("many/limits/0", &client.to_string(), 60_000, NOW);
-        Limit { count: Some((&RequestCount { counter, requests: 1 }).into()), ..Limit::default() }
+        Limit {
+            count: Some(
+                (&RequestCount {
+                    counter,
+                    requests: 1,
+                })
+                    .into(),
+            ),
+            ..Limit::default()
+        }
     };
-    let request = CountRequest { limits: (0..MAX_COUNTERS).map(limit).collect(), ..CountRequest::default() };
+    let request = CountRequest {
+        limits: (0..MAX_COUNTERS).map(limit).collect(),
+        ..CountRequest::default()
+    };
     assert_eq!(leader.count_locally(request).unwrap(), Counted::Allowed);
 
-    for (replica, is_allowed) in [(&follower, true), (&leader, true), (&follower, false), (&leader, false)] {
+    for (replica, is_allowed) in [
+        (&follower, true),
+        (&leader, true),
+        (&follower, false),
+        (&leader, false),
+    ] {
         assert_eq!(allows(replica).await, is_allowed);
     }
     role.send_replace(Role::Follower(None));
@@ -81,15 +121,31 @@ fn pod_cannot_use_up_the_limits_of_another_namespace_or_of_a_shared_gateway() {
         paths: Vec::new(),
     };
     let policy = |name: &str, selection| {
-        (name.into(), RateLimitPolicy { selection, limits: vec![limit.clone()] }.into())
+        (
+            name.into(),
+            RateLimitPolicy {
+                selection,
+                limits: vec![limit.clone()],
+            }
+            .into(),
+        )
     };
-    let (pods, edge) = (Selection::Pods([].into()), Selection::Gateways(vec!["edge".to_owned()]));
+    let (pods, edge) = (
+        Selection::Pods([].into()),
+        Selection::Gateways(vec!["edge".to_owned()]),
+    );
     let limits = [
-        ("root".into(), [policy("all", pods.clone()), policy("edge", edge)].into()),
+        (
+            "root".into(),
+            [policy("all", pods.clone()), policy("edge", edge)].into(),
+        ),
         ("shop".into(), [policy("all", pods)].into()),
     ];
-    let policies =
-        SecurityPolicies { root: "root".parse().unwrap(), limits: limits.into(), ..Default::default() };
+    let policies = SecurityPolicies {
+        root: "root".parse().unwrap(),
+        limits: limits.into(),
+        ..Default::default()
+    };
     for (id, caller, expected) in [
         ("shop/all/0", "shop", Some("shop/all/0")),
         ("shop/all/0", "team", None),
@@ -97,6 +153,11 @@ fn pod_cannot_use_up_the_limits_of_another_namespace_or_of_a_shared_gateway() {
         ("root/edge/0", "root", Some("root/edge/0")),
         ("root/edge/0", "team", Some("root/edge/0/team")),
     ] {
-        assert_eq!(find(&policies, id, Some(caller)).map(|(name, _)| name).as_deref(), expected);
+        assert_eq!(
+            find(&policies, id, Some(caller))
+                .map(|(name, _)| name)
+                .as_deref(),
+            expected
+        );
     }
 }

@@ -48,7 +48,10 @@ pub(super) fn unpack(archive: &[u8], data: &DataDir) -> Result<(), ArchiveError>
     for name in FILES {
         let (mut length, mut content) = ([0; 8], Vec::new());
         stream.read_exact(&mut length)?;
-        stream.by_ref().take(u64::from_be_bytes(length)).read_to_end(&mut content)?;
+        stream
+            .by_ref()
+            .take(u64::from_be_bytes(length))
+            .read_to_end(&mut content)?;
         contents.push((name, content));
     }
     // The decoder verifies the checksum at the end of the stream.
@@ -69,7 +72,11 @@ mod tests {
     fn only_a_complete_archive_is_unpacked() {
         let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let open = |root: &tempfile::TempDir| {
-            DataDir::open(root.path(), &"lab".parse().unwrap(), &"east".parse().unwrap())
+            DataDir::open(
+                root.path(),
+                &"lab".parse().unwrap(),
+                &"east".parse().unwrap(),
+            )
         };
         let [from, to] = roots.each_ref().map(|root| open(root).unwrap());
         std::fs::write(from.file(VIEW), "view").unwrap();
@@ -81,6 +88,9 @@ mod tests {
         assert!(FILES.iter().all(|name| !to.file(name).exists()));
         unpack(&archive, &to).unwrap();
         let read = FILES.map(|name| std::fs::read_to_string(to.file(name)).ok());
-        assert_eq!(read, [Some("objects".to_owned()), None, Some("view".to_owned())]);
+        assert_eq!(
+            read,
+            [Some("objects".to_owned()), None, Some("view".to_owned())]
+        );
     }
 }

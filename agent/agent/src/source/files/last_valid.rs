@@ -38,7 +38,12 @@ impl LastValid {
 
     /// Deletes the copies of all other files.
     pub(super) fn keep_only(&self, keep: impl Fn(&OsStr) -> bool) {
-        let entries = self.0.iter().filter_map(|directory| fs::read_dir(directory).ok()).flatten().flatten();
+        let entries = self
+            .0
+            .iter()
+            .filter_map(|directory| fs::read_dir(directory).ok())
+            .flatten()
+            .flatten();
         for entry in entries.filter(|entry| !keep(&entry.file_name())) {
             // A remaining copy is harmless: it is used only if a file with its name appears.
             let _ = fs::remove_file(entry.path());

@@ -31,7 +31,10 @@ pub(super) enum Mark {
 
 impl Marks {
     pub(super) fn new(directory: PathBuf) -> Self {
-        Self { directory, by_name: Mutex::default() }
+        Self {
+            directory,
+            by_name: Mutex::default(),
+        }
     }
 
     pub(super) fn get(&self, name: &OsStr) -> Option<Mark> {
@@ -76,18 +79,24 @@ impl Marks {
         if path == self.directory {
             return matches!(
                 kind,
-                EventKind::Create(_) | EventKind::Remove(_) | EventKind::Modify(ModifyKind::Name(_))
+                EventKind::Create(_)
+                    | EventKind::Remove(_)
+                    | EventKind::Modify(ModifyKind::Name(_))
             );
         }
         if path.parent() != Some(&self.directory) {
             return false;
         }
-        let Some(name) = path.file_name() else { return false };
+        let Some(name) = path.file_name() else {
+            return false;
+        };
         let (mark, wake) = match kind {
             EventKind::Access(AccessKind::Close(AccessMode::Write)) => (Some(Mark::Complete), true),
             EventKind::Modify(ModifyKind::Name(RenameMode::To)) => (Some(Mark::Complete), true),
             EventKind::Modify(ModifyKind::Name(RenameMode::From)) => (None, true),
-            EventKind::Modify(ModifyKind::Data(_) | ModifyKind::Any) => (Some(Mark::Writing), false),
+            EventKind::Modify(ModifyKind::Data(_) | ModifyKind::Any) => {
+                (Some(Mark::Writing), false)
+            }
             // A new link is complete. A new file is still to be written.
             EventKind::Create(_) if is_link(path) => (Some(Mark::Complete), true),
             EventKind::Create(_) => (Some(Mark::Writing), false),
@@ -110,5 +119,6 @@ impl Marks {
 
 fn is_link(path: &Path) -> bool {
     use std::os::unix::fs::MetadataExt;
-    path.symlink_metadata().is_ok_and(|found| found.is_symlink() || found.is_dir() || found.nlink() > 1)
+    path.symlink_metadata()
+        .is_ok_and(|found| found.is_symlink() || found.is_dir() || found.nlink() > 1)
 }

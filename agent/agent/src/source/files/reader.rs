@@ -70,7 +70,14 @@ impl Reader {
         watcher: Watcher,
         last_valid: LastValid,
     ) -> Self {
-        Self { directory, marks, watcher, last_valid, files: BTreeMap::new(), loaded: false }
+        Self {
+            directory,
+            marks,
+            watcher,
+            last_valid,
+            files: BTreeMap::new(),
+            loaded: false,
+        }
     }
 
     /// Reads changed files; blocks. A file that cannot be read keeps its objects and gets a problem.
@@ -83,22 +90,30 @@ impl Reader {
         };
         // Files that were there before the watch have no events: a new directory is read as it is.
         let fresh = self.watcher.renew().unwrap_or_else(|why| {
-            let message = format!("is not watched, changes are found within {} s: {why}", 2 * POLL.as_secs());
+            let message = format!(
+                "is not watched, changes are found within {} s: {why}",
+                2 * POLL.as_secs()
+            );
             of_directory(Severity::Warning, Reason::NotWatched, message);
             !self.loaded
         });
         for name in subdirectories(&self.directory) {
-            let message = format!("the files in its subdirectory {name} are not read; move them up");
+            let message =
+                format!("the files in its subdirectory {name} are not read; move them up");
             of_directory(Severity::Warning, Reason::NotRead, message);
         }
         match names(&self.directory) {
-            Err(error) => {
-                of_directory(Severity::Error, Reason::Unreadable, format!("cannot be read: {error}"))
-            }
+            Err(error) => of_directory(
+                Severity::Error,
+                Reason::Unreadable,
+                format!("cannot be read: {error}"),
+            ),
             Ok(mut names) => {
                 if names.len() > MAX_FILES {
-                    let message =
-                        format!("has {} files; only the first {MAX_FILES} by name are read", names.len());
+                    let message = format!(
+                        "has {} files; only the first {MAX_FILES} by name are read",
+                        names.len()
+                    );
                     of_directory(Severity::Error, Reason::TooLarge, message);
                     names = names.into_iter().take(MAX_FILES).collect();
                 }
@@ -110,14 +125,31 @@ impl Reader {
                 next_scan_in = self.drop_missing(&names);
             }
         }
-        let labels: Vec<String> = self.files.keys().map(|name| name.to_string_lossy().into_owned()).collect();
-        let found =
-            labels.iter().map(String::as_str).zip(self.files.values().map(|file| file.valid.as_slice()));
+        let labels: Vec<String> = self
+            .files
+            .keys()
+            .map(|name| name.to_string_lossy().into_owned())
+            .collect();
+        let found = labels
+            .iter()
+            .map(String::as_str)
+            .zip(self.files.values().map(|file| file.valid.as_slice()));
         let (objects, duplicates) = merge(found);
-        problems.extend(self.files.values().flat_map(|file| file.problems.iter().cloned()));
+        problems.extend(
+            self.files
+                .values()
+                .flat_map(|file| file.problems.iter().cloned()),
+        );
         problems.extend(duplicates);
         problems.sort_by(|a, b| (&a.file, a.line, a.column).cmp(&(&b.file, b.line, b.column)));
-        Scan { state: SourceState { objects, problems, loaded: self.loaded }, next_scan_in }
+        Scan {
+            state: SourceState {
+                objects,
+                problems,
+                loaded: self.loaded,
+            },
+            next_scan_in,
+        }
     }
 
     /// Drops missing files: deleted ones at once, renamed ones after [`RENAMED_AWAY`]. Returns when to scan again.
@@ -138,18 +170,30 @@ impl Reader {
             keep
         });
         // A file that was written during this scan needs its mark for the next one.
-        let is_new = |name: &OsStr| is_manifest(name) && self.directory.join(name).symlink_metadata().is_ok();
-        self.marks.keep_only(|name| self.files.contains_key(name) || is_new(name));
-        self.last_valid.keep_only(|name| self.files.contains_key(name));
+        let is_new = |name: &OsStr| {
+            is_manifest(name) && self.directory.join(name).symlink_metadata().is_ok()
+        };
+        self.marks
+            .keep_only(|name| self.files.contains_key(name) || is_new(name));
+        self.last_valid
+            .keep_only(|name| self.files.contains_key(name));
         next_scan_in
     }
 
     /// Uses the copy of the last valid version if the first version since the start has an error.
     fn restore(&mut self, name: &OsStr) {
-        let Some(file) = self.files.get_mut(name) else { return };
-        let is_invalid = file.problems.iter().any(|problem| problem.severity == Severity::Error);
+        let Some(file) = self.files.get_mut(name) else {
+            return;
+        };
+        let is_invalid = file
+            .problems
+            .iter()
+            .any(|problem| problem.severity == Severity::Error);
         if is_invalid && !std::mem::replace(&mut file.had_version, true) {
-            let copy = self.last_valid.load(name).and_then(|bytes| yaml::documents(&bytes).ok());
+            let copy = self
+                .last_valid
+                .load(name)
+                .and_then(|bytes| yaml::documents(&bytes).ok());
             if let Some(documents) = copy {
                 file.valid = Contents::of(&documents).into_objects();
                 file.is_fail_closed = false;
@@ -174,17 +218,26 @@ impl Reader {
                 if marked {
                     self.marks.put_back(name);
                 }
-                return file.fail(Reason::Unreadable, format!("cannot be read: {error}"), &label);
+                return file.fail(
+                    Reason::Unreadable,
+                    format!("cannot be read: {error}"),
+                    &label,
+                );
             }
         };
         let quiet = before.age() >= POLL;
         let complete = marked || fresh || file.relinked(&path, &before);
         let changed = file.stamp.as_ref() != Some(&before);
-        if !(complete || changed && quiet) || (self.marks.get(name) == Some(Mark::Writing) && !quiet) {
+        if !(complete || changed && quiet)
+            || (self.marks.get(name) == Some(Mark::Writing) && !quiet)
+        {
             return;
         }
         if before.bytes > MAX_FILE_BYTES {
-            let message = format!("has {} bytes, at most {MAX_FILE_BYTES} are allowed", before.bytes);
+            let message = format!(
+                "has {} bytes, at most {MAX_FILE_BYTES} are allowed",
+                before.bytes
+            );
             file.stamp = Some(before);
             return file.fail(Reason::TooLarge, message, &label);
         }
@@ -197,7 +250,9 @@ impl Reader {
         };
         // Checked again after reading: a write that began meanwhile left a mark or changed the metadata.
         let after = Stamp::of(&path).ok().flatten();
-        if after.as_ref() != Some(&before) || (self.marks.get(name) == Some(Mark::Writing) && !quiet) {
+        if after.as_ref() != Some(&before)
+            || (self.marks.get(name) == Some(Mark::Writing) && !quiet)
+        {
             if after.is_some_and(|after| after.same_content(&before)) {
                 self.marks.put_back(name);
             }
@@ -212,14 +267,21 @@ impl Reader {
 
 impl File {
     fn fail(&mut self, reason: Reason, message: String, label: &str) {
-        self.problems = vec![Diagnostic::whole(reason, message).into_problem(Severity::Error, label)];
+        self.problems =
+            vec![Diagnostic::whole(reason, message).into_problem(Severity::Error, label)];
     }
 
     /// Whether `path` is a link to another file than before, or was a broken link. The files of a ConfigMap are
     /// complete before they are linked.
     fn relinked(&self, path: &Path, now: &Stamp) -> bool {
-        let other_target = self.stamp.as_ref().is_some_and(|last| last.file != now.file);
-        let was_broken = self.problems.iter().any(|problem| problem.reason == Reason::Unreadable);
+        let other_target = self
+            .stamp
+            .as_ref()
+            .is_some_and(|last| last.file != now.file);
+        let was_broken = self
+            .problems
+            .iter()
+            .any(|problem| problem.reason == Reason::Unreadable);
         path.is_symlink() && (other_target || was_broken)
     }
 
@@ -260,9 +322,14 @@ impl Stamp {
 
     /// Time since the last change; zero if it is in the future.
     fn age(&self) -> Duration {
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let now = SystemTime::now()
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
         let (seconds, nanos) = self.changed;
-        let at = Duration::new(u64::try_from(seconds).unwrap_or(0), u32::try_from(nanos).unwrap_or(0));
+        let at = Duration::new(
+            u64::try_from(seconds).unwrap_or(0),
+            u32::try_from(nanos).unwrap_or(0),
+        );
         now.saturating_sub(at)
     }
 }
@@ -270,11 +337,14 @@ impl Stamp {
 /// The names of subdirectories with manifests, which are not read.
 fn subdirectories(directory: &Path) -> Vec<String> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let visible = entries.filter(|entry| entry.file_name().as_encoded_bytes().first() != Some(&b'.'));
-    let with_manifests = visible
-        .filter(|entry| entry.path().is_dir() && names(&entry.path()).is_ok_and(|names| !names.is_empty()));
-    let mut found: Vec<String> =
-        with_manifests.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+    let visible =
+        entries.filter(|entry| entry.file_name().as_encoded_bytes().first() != Some(&b'.'));
+    let with_manifests = visible.filter(|entry| {
+        entry.path().is_dir() && names(&entry.path()).is_ok_and(|names| !names.is_empty())
+    });
+    let mut found: Vec<String> = with_manifests
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+        .collect();
     found.sort();
     found
 }
@@ -293,7 +363,11 @@ fn names(directory: &Path) -> std::io::Result<BTreeSet<OsString>> {
 fn is_manifest(name: &OsStr) -> bool {
     let extension = Path::new(name).extension().map(OsStr::to_ascii_lowercase);
     let hidden = name.as_encoded_bytes().first() == Some(&b'.');
-    !hidden && matches!(extension.as_ref().and_then(|e| e.to_str()), Some("yaml" | "yml" | "json"))
+    !hidden
+        && matches!(
+            extension.as_ref().and_then(|e| e.to_str()),
+            Some("yaml" | "yml" | "json")
+        )
 }
 
 #[cfg(test)]

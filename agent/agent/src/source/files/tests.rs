@@ -36,7 +36,12 @@ impl Lab {
         let copies = Some(root.path().join("copies"));
         let (source, states) = FilesSource::open(&directory, copies).unwrap();
         let (trigger, watcher) = drain::channel();
-        Self { root, states, _drain: trigger, running: tokio::spawn(source.run(watcher)) }
+        Self {
+            root,
+            states,
+            _drain: trigger,
+            running: tokio::spawn(source.run(watcher)),
+        }
     }
 
     /// Starts the source again with these contents of `a.yaml`.
@@ -63,7 +68,11 @@ impl Lab {
     }
 
     /// Waits for a state and returns it.
-    pub(super) async fn until(&mut self, what: &str, is: impl Fn(&SourceState) -> bool) -> Arc<SourceState> {
+    pub(super) async fn until(
+        &mut self,
+        what: &str,
+        is: impl Fn(&SourceState) -> bool,
+    ) -> Arc<SourceState> {
         let waited = tokio::time::timeout(HANG, self.states.wait_for(|state| is(state))).await;
         let found = waited.ok().map(|state| Arc::clone(&state.unwrap()));
         found.unwrap_or_else(|| panic!("never: {what}; {:#?}", *self.states.borrow()))
@@ -71,8 +80,10 @@ impl Lab {
 
     /// Waits until exactly these services exist.
     pub(super) async fn services(&mut self, names: &[&str]) -> Arc<SourceState> {
-        self.until(&format!("services {names:?}"), |state| state.loaded && service_names(state) == names)
-            .await
+        self.until(&format!("services {names:?}"), |state| {
+            state.loaded && service_names(state) == names
+        })
+        .await
     }
 
     /// Collects the services of all states until there is one named `last`.
@@ -99,7 +110,12 @@ impl Drop for Lab {
 }
 
 pub(super) fn service_names(state: &SourceState) -> Vec<String> {
-    state.objects.services.keys().map(|id| id.name.to_string()).collect()
+    state
+        .objects
+        .services
+        .keys()
+        .map(|id| id.name.to_string())
+        .collect()
 }
 
 pub(super) fn service(name: &str) -> String {
@@ -114,8 +130,11 @@ fn rename_into(lab: &Lab, from: &Path, name: &str) {
 
 #[tokio::test]
 async fn added_changed_and_deleted_files_are_followed() {
-    let mut lab =
-        Lab::new(&[("a.yaml", &service("a")), ("ignored.txt", &service("no")), (".hidden.yaml", "{")]);
+    let mut lab = Lab::new(&[
+        ("a.yaml", &service("a")),
+        ("ignored.txt", &service("no")),
+        (".hidden.yaml", "{"),
+    ]);
     assert!(lab.services(&["a"]).await.ok());
     lab.write("b.yml", service("b"));
     lab.services(&["a", "b"]).await;
@@ -123,11 +142,18 @@ async fn added_changed_and_deleted_files_are_followed() {
     lab.services(&["a", "b", "c"]).await;
     fs::remove_file(lab.path("a.yaml")).unwrap();
     lab.services(&["b", "c"]).await;
-    lab.write("d.json", r#"{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "demo"}}"#);
-    lab.until("the namespace", |state| state.objects.namespaces.len() == 1).await;
+    lab.write(
+        "d.json",
+        r#"{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "demo"}}"#,
+    );
+    lab.until("the namespace", |state| state.objects.namespaces.len() == 1)
+        .await;
     fs::create_dir(lab.path("directory.yaml")).unwrap();
     lab.write("e.yaml", service("e"));
-    assert!(lab.services(&["b", "c", "e"]).await.ok(), "a directory with such a name is ignored");
+    assert!(
+        lab.services(&["b", "c", "e"]).await.ok(),
+        "a directory with such a name is ignored"
+    );
 }
 
 #[tokio::test]
@@ -137,8 +163,16 @@ async fn files_in_subdirectories_are_reported() {
     fs::create_dir(lab.path("more")).unwrap();
     fs::write(lab.path("more/b.yaml"), service("b")).unwrap();
     lab.write("c.yaml", service("c"));
-    let state = lab.until("the subdirectory is reported", |state| !state.problems.is_empty()).await;
-    assert!(state.problems[0].message.contains("subdirectory more"), "{:?}", state.problems);
+    let state = lab
+        .until("the subdirectory is reported", |state| {
+            !state.problems.is_empty()
+        })
+        .await;
+    assert!(
+        state.problems[0].message.contains("subdirectory more"),
+        "{:?}",
+        state.problems
+    );
     assert!(state.ok(), "only a warning");
 }
 
@@ -157,12 +191,19 @@ async fn missing_directory_is_read_once_it_exists() {
     let (source, mut states) = FilesSource::open(&directory, None).unwrap();
     let (_trigger, watcher) = drain::channel();
     let running = tokio::spawn(source.run(watcher));
-    let state = states.wait_for(|state| !state.problems.is_empty()).await.unwrap().clone();
+    let state = states
+        .wait_for(|state| !state.problems.is_empty())
+        .await
+        .unwrap()
+        .clone();
     assert!(!state.loaded && !state.ok());
     assert_eq!(state.problems[0].reason, crate::source::Reason::Unreadable);
     fs::create_dir(&directory).unwrap();
     fs::write(directory.join("a.yaml"), service("a")).unwrap();
-    states.wait_for(|state| service_names(state) == ["a"] && state.ok()).await.unwrap();
+    states
+        .wait_for(|state| service_names(state) == ["a"] && state.ok())
+        .await
+        .unwrap();
     running.abort();
 }
 

@@ -29,7 +29,12 @@ impl Watcher {
             }
         };
         let inner = RecommendedWatcher::new(handler, Config::default().with_follow_symlinks(true));
-        Self { inner, directory: directory.to_owned(), watched: None, parent_watched: false }
+        Self {
+            inner,
+            directory: directory.to_owned(),
+            watched: None,
+            parent_watched: false,
+        }
     }
 
     /// Watches the directory that has this name now. Must be called before each scan, so that no change is missed.
@@ -39,10 +44,16 @@ impl Watcher {
         if !self.parent_watched
             && let Some(parent) = self.directory.parent()
         {
-            inner.watch(parent, RecursiveMode::NonRecursive).map_err(|error| error.to_string())?;
+            inner
+                .watch(parent, RecursiveMode::NonRecursive)
+                .map_err(|error| error.to_string())?;
             self.parent_watched = true;
         }
-        let present = self.directory.metadata().ok().map(|found| (found.dev(), found.ino()));
+        let present = self
+            .directory
+            .metadata()
+            .ok()
+            .map(|found| (found.dev(), found.ino()));
         if present == self.watched {
             return Ok(false);
         }
@@ -51,7 +62,9 @@ impl Watcher {
             let _ = inner.unwatch(&self.directory);
         }
         if present.is_some() {
-            inner.watch(&self.directory, RecursiveMode::NonRecursive).map_err(|error| error.to_string())?;
+            inner
+                .watch(&self.directory, RecursiveMode::NonRecursive)
+                .map_err(|error| error.to_string())?;
             self.watched = present;
         }
         Ok(present.is_some())

@@ -65,7 +65,9 @@ pub enum DataDirError {
         cluster: ClusterId,
     },
     /// A newer version wrote the copy of the identity files.
-    #[error("the copy of the identity files has version {found}; this binary reads up to {VERSION}")]
+    #[error(
+        "the copy of the identity files has version {found}; this binary reads up to {VERSION}"
+    )]
     NewerCopy {
         /// The version of the copy.
         found: u32,
@@ -92,7 +94,11 @@ pub enum DataDirError {
 
 impl From<DataDirError> for Failure {
     fn from(error: DataDirError) -> Self {
-        let exit = if matches!(error, DataDirError::InUse(_)) { Exit::Unavailable } else { Exit::Io };
+        let exit = if matches!(error, DataDirError::InUse(_)) {
+            Exit::Unavailable
+        } else {
+            Exit::Io
+        };
         Self::new(exit, error)
     }
 }

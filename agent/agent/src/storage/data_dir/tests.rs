@@ -5,7 +5,12 @@ fn open(path: &Path, cluster: &str) -> Result<DataDir, DataDirError> {
 }
 
 fn open_with(path: &Path, cluster: &str, copy: &IdentityFiles) -> Result<DataDir, DataDirError> {
-    DataDir::open_with(path, &"lab".parse().unwrap(), &cluster.parse().unwrap(), Some(copy))
+    DataDir::open_with(
+        path,
+        &"lab".parse().unwrap(),
+        &cluster.parse().unwrap(),
+        Some(copy),
+    )
 }
 
 /// Creates an installation with some identity files and returns a copy of them.
@@ -28,7 +33,10 @@ fn instance_id_survives_restart_and_directory_is_locked() {
     drop(first);
     assert_eq!(open(&path, "east").unwrap().instance(), &instance);
     drop(inherited_by_child);
-    assert_ne!(open(&root.path().join("other"), "east").unwrap().instance(), &instance);
+    assert_ne!(
+        open(&root.path().join("other"), "east").unwrap().instance(),
+        &instance
+    );
 }
 
 #[test]
@@ -41,9 +49,15 @@ fn directory_of_other_cluster_or_newer_version_is_rejected_unchanged() {
     assert!(error.contains("belongs to cluster east of lab"), "{error}");
     assert_eq!(std::fs::read(&file).unwrap(), before);
     std::fs::write(&file, r#"{"version": 9, "unknown": 1}"#).unwrap();
-    assert!(matches!(open(root.path(), "east"), Err(DataDirError::NewerVersion { found: 9, .. })));
+    assert!(matches!(
+        open(root.path(), "east"),
+        Err(DataDirError::NewerVersion { found: 9, .. })
+    ));
     std::fs::write(&file, "{").unwrap();
-    assert!(matches!(open(root.path(), "east"), Err(DataDirError::Damaged { .. })));
+    assert!(matches!(
+        open(root.path(), "east"),
+        Err(DataDirError::Damaged { .. })
+    ));
 }
 
 #[test]
@@ -63,7 +77,11 @@ fn copy_replaces_all_files_of_another_installation() {
     identity_of(&other);
     copy.remove("membership.json");
     let data = open_with(&other, "east", &copy).unwrap();
-    assert_eq!(data.identity_files().unwrap(), copy, "the membership of the other installation is removed");
+    assert_eq!(
+        data.identity_files().unwrap(),
+        copy,
+        "the membership of the other installation is removed"
+    );
 }
 
 #[test]
@@ -72,7 +90,10 @@ fn files_missing_in_copy_of_same_installation_are_kept() {
     let mut copy = identity_of(root.path());
     let membership = copy.remove("membership.json").unwrap();
     copy.insert("ca.pem".to_owned(), Zeroizing::new(b"copied".to_vec()));
-    let files = open_with(root.path(), "east", &copy).unwrap().identity_files().unwrap();
+    let files = open_with(root.path(), "east", &copy)
+        .unwrap()
+        .identity_files()
+        .unwrap();
     assert_eq!(files.get("membership.json"), Some(&membership));
     assert_eq!(files.get("ca.pem").unwrap().as_slice(), b"copied");
 }
@@ -82,12 +103,19 @@ fn copy_of_other_cluster_or_newer_version_changes_nothing() {
     let root = tempfile::tempdir().unwrap();
     let copy = identity_of(&root.path().join("old"));
     let path = root.path().join("new");
-    assert!(matches!(open_with(&path, "west", &copy), Err(DataDirError::CopyOfOtherCluster { .. })));
-    let agent =
-        |text: &str| IdentityFiles::from([(OWNER.to_owned(), Zeroizing::new(text.as_bytes().to_vec()))]);
+    assert!(matches!(
+        open_with(&path, "west", &copy),
+        Err(DataDirError::CopyOfOtherCluster { .. })
+    ));
+    let agent = |text: &str| {
+        IdentityFiles::from([(OWNER.to_owned(), Zeroizing::new(text.as_bytes().to_vec()))])
+    };
     let newer = open_with(&path, "east", &agent(r#"{"version": 9}"#));
     assert!(matches!(newer, Err(DataDirError::NewerCopy { found: 9 })));
-    assert!(matches!(open_with(&path, "east", &agent("{")), Err(DataDirError::DamagedCopy { .. })));
+    assert!(matches!(
+        open_with(&path, "east", &agent("{")),
+        Err(DataDirError::DamagedCopy { .. })
+    ));
     assert!(!DataDir::is_used(&path));
     // A copy without identity files is ignored.
     assert!(open_with(&path, "east", &IdentityFiles::new()).is_ok());
@@ -97,9 +125,21 @@ fn copy_of_other_cluster_or_newer_version_changes_nothing() {
 fn only_a_new_installation_defaults_to_cluster_ips() {
     let root = tempfile::tempdir().unwrap();
     let mut copy = identity_of(&root.path().join("new"));
-    assert!(open_with(&root.path().join("second pod"), "east", &copy).unwrap().defaults_to_cluster_ips());
+    assert!(
+        open_with(&root.path().join("second pod"), "east", &copy)
+            .unwrap()
+            .defaults_to_cluster_ips()
+    );
     let mut owner: serde_json::Value = serde_json::from_slice(&copy[OWNER]).unwrap();
-    owner.as_object_mut().unwrap().remove("cluster_ips").unwrap();
+    owner
+        .as_object_mut()
+        .unwrap()
+        .remove("cluster_ips")
+        .unwrap();
     copy.insert(OWNER.to_owned(), owner.to_string().into_bytes().into());
-    assert!(!open_with(&root.path().join("upgraded"), "east", &copy).unwrap().defaults_to_cluster_ips());
+    assert!(
+        !open_with(&root.path().join("upgraded"), "east", &copy)
+            .unwrap()
+            .defaults_to_cluster_ips()
+    );
 }

@@ -33,7 +33,13 @@ impl MemoryStore {
 
 impl IdentityFileStore for MemoryStore {
     fn load(&self) -> BoxFuture<'_, Result<Versioned, IdentityStoreError>> {
-        async { self.call(|| Versioned { entries: self.files().unwrap_or_default(), version: None }) }.boxed()
+        async {
+            self.call(|| Versioned {
+                entries: self.files().unwrap_or_default(),
+                version: None,
+            })
+        }
+        .boxed()
     }
 
     fn replace<'a>(
@@ -73,7 +79,11 @@ async fn mirror_copies_changes_and_skips_unchanged_files() {
     let task = tokio::spawn(mirror.run(None, drain));
     std::fs::write(data.file("membership.json"), "{}").unwrap();
     data.identity_changed();
-    let is_mirrored = async || store.files().is_some_and(|files| files.contains_key("membership.json"));
+    let is_mirrored = async || {
+        store
+            .files()
+            .is_some_and(|files| files.contains_key("membership.json"))
+    };
     eventually(LONG, is_mirrored).await.unwrap();
     trigger.drain(LONG).await;
     task.await.unwrap().unwrap();
@@ -89,7 +99,10 @@ async fn mirror_reports_unreachable_store_and_retries() {
     let (trigger, drain) = federation_kit::drain::channel();
     let task = tokio::spawn(mirror.run(None, drain));
     let reported = problem.wait_for(Option::is_some).await.unwrap().clone();
-    assert_eq!(reported.unwrap(), "cannot access the copy of the identity files: unreachable");
+    assert_eq!(
+        reported.unwrap(),
+        "cannot access the copy of the identity files: unreachable"
+    );
     *store.unreachable.lock().unwrap() = false;
     problem.wait_for(Option::is_none).await.unwrap();
     assert_eq!(store.files().unwrap(), data.identity_files().unwrap());
@@ -104,11 +117,17 @@ async fn mirror_never_overwrites_files_of_another_installation() {
     *store.files.lock().unwrap() = Some(data(other.path()).identity_files().unwrap());
     let before = store.files();
     let mirror = mirror(&data(own.path()), &store, StoredIdentity::Unknown);
-    assert!(matches!(mirror.sync().await, Err(MirrorError::OtherInstallation)));
+    assert!(matches!(
+        mirror.sync().await,
+        Err(MirrorError::OtherInstallation)
+    ));
     assert_eq!(store.files(), before);
     let (_trigger, drain) = federation_kit::drain::channel();
     let result = mirror.run(None, drain).await;
-    assert!(matches!(result, Err(MirrorError::OtherInstallation)), "the process ends and restores the copy");
+    assert!(
+        matches!(result, Err(MirrorError::OtherInstallation)),
+        "the process ends and restores the copy"
+    );
 }
 
 #[tokio::test]
@@ -119,8 +138,13 @@ async fn replicas_converge_and_the_first_writer_of_a_file_wins() {
     let of_a = mirror(&a, &store, StoredIdentity::Known(None));
     of_a.sync().await.unwrap();
     let (clusterset, cluster) = ("lab".parse().unwrap(), "east".parse().unwrap());
-    let b = Arc::new(DataDir::open_with(b.path(), &clusterset, &cluster, store.files().as_ref()).unwrap());
-    let (of_b, restores) = (mirror(&b, &store, StoredIdentity::Known(store.files())), b.identity_restores());
+    let b = Arc::new(
+        DataDir::open_with(b.path(), &clusterset, &cluster, store.files().as_ref()).unwrap(),
+    );
+    let (of_b, restores) = (
+        mirror(&b, &store, StoredIdentity::Known(store.files())),
+        b.identity_restores(),
+    );
 
     std::fs::remove_file(a.file("join.key")).unwrap();
     std::fs::write(a.file("ca-next.key"), "a").unwrap();
@@ -130,12 +154,23 @@ async fn replicas_converge_and_the_first_writer_of_a_file_wins() {
         mirror.sync().await.unwrap();
     }
     let files = store.files().unwrap();
-    assert_eq!(files.keys().collect::<Vec<_>>(), ["agent.json", "ca-next.key", "membership.json"]);
+    assert_eq!(
+        files.keys().collect::<Vec<_>>(),
+        ["agent.json", "ca-next.key", "membership.json"]
+    );
     assert_eq!(*files["ca-next.key"], b"a");
-    assert!([&a, &b].iter().all(|data| data.identity_files().unwrap() == files));
+    assert!(
+        [&a, &b]
+            .iter()
+            .all(|data| data.identity_files().unwrap() == files)
+    );
     assert!(restores.has_changed().unwrap());
 
     *store.files.lock().unwrap() = None;
     of_b.sync().await.unwrap();
-    assert_eq!(store.files().unwrap(), files, "a deleted copy is written again");
+    assert_eq!(
+        store.files().unwrap(),
+        files,
+        "a deleted copy is written again"
+    );
 }

@@ -40,21 +40,39 @@ struct Case {
 }
 
 /// A list with up to two entries such as `{"source": {"notPrincipals": ["*"]}}`.
-fn entries(name: &'static str, fields: &[(&str, &[&str])]) -> impl Strategy<Value = Vec<Value>> + use<> {
+fn entries(
+    name: &'static str,
+    fields: &[(&str, &[&str])],
+) -> impl Strategy<Value = Vec<Value>> + use<> {
     let mut conditions = Vec::new();
     for (field, values) in fields {
-        for field in [field.to_string(), format!("not{}{}", field[..1].to_uppercase(), &field[1..])] {
+        for field in [
+            field.to_string(),
+            format!("not{}{}", field[..1].to_uppercase(), &field[1..]),
+        ] {
             conditions.extend(values.iter().map(|value| (field.clone(), json!([value]))));
         }
     }
-    vec(subsequence(conditions, 1..=2).prop_map(move |fields| json!({name: Value::from_iter(fields)})), 0..=2)
+    vec(
+        subsequence(conditions, 1..=2)
+            .prop_map(move |fields| json!({name: Value::from_iter(fields)})),
+        0..=2,
+    )
 }
 
 fn policy() -> impl Strategy<Value = Value> {
     let from = entries(
         "source",
         &[
-            ("principals", &["*", "cluster.local/ns/shop/sa/web", "west.lab/*", "*/sa/web"]),
+            (
+                "principals",
+                &[
+                    "*",
+                    "cluster.local/ns/shop/sa/web",
+                    "west.lab/*",
+                    "*/sa/web",
+                ],
+            ),
             ("namespaces", &["shop", "ot*", "*op"]),
             ("ipBlocks", &["127.0.0.0/8", "10.0.0.0/8"]),
             ("remoteIpBlocks", &["127.0.0.0/8"]),
@@ -62,7 +80,12 @@ fn policy() -> impl Strategy<Value = Value> {
     );
     let to = entries(
         "operation",
-        &[("ports", &["15006", "80"]), ("methods", &["GET"]), ("paths", &["/admin*"]), ("hosts", &["web.*"])],
+        &[
+            ("ports", &["15006", "80"]),
+            ("methods", &["GET"]),
+            ("paths", &["/admin*"]),
+            ("hosts", &["web.*"]),
+        ],
     );
     let when = vec![
         json!({"key": "connection.sni", "values": ["*.clusterset.local"]}),
@@ -71,7 +94,9 @@ fn policy() -> impl Strategy<Value = Value> {
     ];
     let rule = (from, to, subsequence(when, 0..=1)).prop_map(|(from, to, when)| {
         Value::from_iter(
-            [("from", from), ("to", to), ("when", when)].into_iter().filter(|(_, list)| !list.is_empty()),
+            [("from", from), ("to", to), ("when", when)]
+                .into_iter()
+                .filter(|(_, list)| !list.is_empty()),
         )
     });
     (select(vec!["ALLOW", "DENY"]), vec(rule, 1..=2))
@@ -80,8 +105,17 @@ fn policy() -> impl Strategy<Value = Value> {
 
 fn case() -> impl Strategy<Value = Case> {
     let only = |cluster| Some(ExportScope::Clusters([parse(cluster)].into()));
-    let scope = select(vec![None, Some(ExportScope::All), only("west"), only("south")]);
-    let modes = [vec!["STRICT", "PERMISSIVE"], vec!["STRICT", "PERMISSIVE", "UNSET"]].map(select);
+    let scope = select(vec![
+        None,
+        Some(ExportScope::All),
+        only("west"),
+        only("south"),
+    ]);
+    let modes = [
+        vec!["STRICT", "PERMISSIVE"],
+        vec!["STRICT", "PERMISSIVE", "UNSET"],
+    ]
+    .map(select);
     (scope, subsequence(CLIENTS.to_vec(), 0..=1), modes, vec(policy(), 0..=2)).prop_map(|(scope, revoked, [pod, port], policies)| {
         let mtls = json!({"selector": {"matchLabels": {"app": "client"}}, "mtls": {"mode": pod}, "portLevelMtls": {"15006": {"mode": port}}});
         let policies = policies.into_iter().zip(["a", "b"]).map(|(spec, name)| resource("AuthorizationPolicy", name, spec));
@@ -92,20 +126,45 @@ fn case() -> impl Strategy<Value = Case> {
 /// Returns the checks of the sidecar's pod.
 async fn apply(target: &mut Target, case: &Case, forward: &Value) -> ConnectionChecks {
     let clusterset = &mut target.sidecar.gateways;
-    let export =
-        case.scope.clone().map(|scope| (port("demo/web", 80), ExportedPort { scope, ..exported_route() }));
+    let export = case.scope.clone().map(|scope| {
+        (
+            port("demo/web", 80),
+            ExportedPort {
+                scope,
+                ..exported_route()
+            },
+        )
+    });
     clusterset.exports = export.into_iter().collect();
     for (domain, bundle) in &mut Arc::make_mut(&mut clusterset.trust).bundles {
-        let revoked =
-            case.revoked.iter().map(|id| parse::<SpiffeId>(id)).filter(|id| id.trust_domain() == domain);
+        let revoked = case
+            .revoked
+            .iter()
+            .map(|id| parse::<SpiffeId>(id))
+            .filter(|id| id.trust_domain() == domain);
         bundle.revoked = revoked.map(Revoked::Identity).collect();
     }
-    target.sidecar.publish(&[case.resources.clone(), vec![forward.clone()]].concat()).await;
-    let ir = target.sidecar.sender.subscribe().borrow().clone().unwrap().ir;
+    target
+        .sidecar
+        .publish(&[case.resources.clone(), vec![forward.clone()]].concat())
+        .await;
+    let ir = target
+        .sidecar
+        .sender
+        .subscribe()
+        .borrow()
+        .clone()
+        .unwrap()
+        .ir;
     ir.checks(ir.workloads.get("demo/client").unwrap())
 }
 
-fn evaluate(target: &Target, checks: &ConnectionChecks, client: Option<&str>, sent: Sent<'_>) -> Verdict {
+fn evaluate(
+    target: &Target,
+    checks: &ConnectionChecks,
+    client: Option<&str>,
+    sent: Sent<'_>,
+) -> Verdict {
     let server_name = if client.is_some() { SNI } else { "" };
     let connection = Connection {
         source: Some(target.client),
@@ -117,15 +176,29 @@ fn evaluate(target: &Target, checks: &ConnectionChecks, client: Option<&str>, se
     checks
         .decide(
             checks.requested_export(server_name),
-            Call { client: client.as_ref(), port: INBOUND.try_into().unwrap(), sent, connection },
+            Call {
+                client: client.as_ref(),
+                port: INBOUND.try_into().unwrap(),
+                sent,
+                connection,
+            },
         )
         .verdict
 }
 
 async fn send(target: &Target, client: Option<&str>, request: &Request) -> Verdict {
-    let ca = |id: &str| if id.contains("east.lab") { &target.sidecar.east } else { &target.sidecar.west };
+    let ca = |id: &str| {
+        if id.contains("east.lab") {
+            &target.sidecar.east
+        } else {
+            &target.sidecar.west
+        }
+    };
     let caller = client.map_or(Caller::Plain, |id| Caller::Workload(ca(id), id));
-    match target.try_send(caller, &format!("{} {}", request.method, request.path)).await {
+    match target
+        .try_send(caller, &format!("{} {}", request.method, request.path))
+        .await
+    {
         Ok(response) if response.starts_with("HTTP/1.1 200") => Verdict::Allowed,
         _ => Verdict::Denied,
     }
@@ -135,7 +208,9 @@ async fn send(target: &Target, client: Option<&str>, request: &Request) -> Verdi
 async fn evaluator_agrees_with_envoy() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let application = listener.local_addr().unwrap();
-    tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(async || ())).await });
+    tokio::spawn(
+        async move { axum::serve(listener, axum::Router::new().fallback(async || ())).await },
+    );
     let requests = REQUESTS.map(|(method, path)| Request {
         method: method.into(),
         path: path.into(),
@@ -154,17 +229,32 @@ async fn evaluator_agrees_with_envoy() {
             let checks = apply(&mut target, &case, &forward).await;
             for client in CLIENTS.map(Some).into_iter().chain([None]) {
                 for request in &requests {
-                    let sent = if protocol == "HTTP" { Sent::Request(request) } else { Sent::Tcp };
+                    let sent = if protocol == "HTTP" {
+                        Sent::Request(request)
+                    } else {
+                        Sent::Tcp
+                    };
                     let expected = evaluate(&target, &checks, client, sent);
                     // Envoy's worker gets a configuration shortly after the ACK.
-                    let agreed =
-                        eventually(DEADLINE, async || send(&target, client, request).await == expected).await;
-                    assert!(agreed.is_ok(), "expected {expected:?} for {client:?}, {sent:?}: {case:?}");
+                    let agreed = eventually(DEADLINE, async || {
+                        send(&target, client, request).await == expected
+                    })
+                    .await;
+                    assert!(
+                        agreed.is_ok(),
+                        "expected {expected:?} for {client:?}, {sent:?}: {case:?}"
+                    );
                     verdicts.push(expected);
                 }
             }
         }
-        let allowed = verdicts.iter().filter(|verdict| **verdict == Verdict::Allowed).count();
-        assert!((20..80).contains(&(100 * allowed / verdicts.len())), "{protocol}: the cases are one-sided");
+        let allowed = verdicts
+            .iter()
+            .filter(|verdict| **verdict == Verdict::Allowed)
+            .count();
+        assert!(
+            (20..80).contains(&(100 * allowed / verdicts.len())),
+            "{protocol}: the cases are one-sided"
+        );
     }
 }

@@ -26,7 +26,8 @@ impl Edge {
 
     /// Applies these documents. Those without a selector target the Gateway.
     pub(super) async fn apply(&mut self, documents: &[Value]) {
-        let target = json!({ "group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "edge" });
+        let target =
+            json!({ "group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "edge" });
         let document = |(index, document): (usize, &Value)| {
             let mut document = document.clone();
             if document["apiVersion"].is_null() {
@@ -50,7 +51,10 @@ impl Edge {
     pub(super) async fn send_preflight(&self, name: &str, value: &str) -> Answer {
         let client = self.gateway.client(&[HOST]).build().unwrap();
         let request = client
-            .request(reqwest::Method::OPTIONS, format!("http://{HOST}:{}/", self.port))
+            .request(
+                reqwest::Method::OPTIONS,
+                format!("http://{HOST}:{}/", self.port),
+            )
             .header("origin", "https://app.example.com")
             .header("access-control-request-method", "POST")
             .header(name, value);
@@ -59,8 +63,19 @@ impl Edge {
 
     /// The status for a client with this address.
     pub(super) async fn status_for(&self, client: IpAddr) -> u16 {
-        let client = self.gateway.client(&[HOST]).local_address(client).build().unwrap();
-        client.get(format!("http://{HOST}:{}/", self.port)).send().await.unwrap().status().as_u16()
+        let client = self
+            .gateway
+            .client(&[HOST])
+            .local_address(client)
+            .build()
+            .unwrap();
+        client
+            .get(format!("http://{HOST}:{}/", self.port))
+            .send()
+            .await
+            .unwrap()
+            .status()
+            .as_u16()
     }
 
     pub(super) async fn get_path(&self, path: &str) -> Answer {
@@ -68,6 +83,7 @@ impl Edge {
     }
 
     pub(super) async fn get_with(&self, token: &str) -> Answer {
-        self.get(&[("authorization", &format!("Bearer {token}"))]).await
+        self.get(&[("authorization", &format!("Bearer {token}"))])
+            .await
     }
 }

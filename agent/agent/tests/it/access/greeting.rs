@@ -63,8 +63,16 @@ async fn denied_client_of_a_traffic_split_receives_no_greeting() {
                     json!({ "action": action, "rules": rules }),
                 )])
                 .await;
-            let greeted = [is_greeted("127.0.0.1", port.get()).await, is_greeted("::1", port.get()).await];
-            assert_eq!(greeted, contains.map(|contains| contains == allows), "{action} {}", ranges[0]);
+            let greeted = [
+                is_greeted("127.0.0.1", port.get()).await,
+                is_greeted("::1", port.get()).await,
+            ];
+            assert_eq!(
+                greeted,
+                contains.map(|contains| contains == allows),
+                "{action} {}",
+                ranges[0]
+            );
         }
     }
 }

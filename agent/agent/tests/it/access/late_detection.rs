@@ -40,7 +40,9 @@ async fn start_application(address: SocketAddr, greeting: &'static str) {
                 stream.write_all(greeting.as_bytes()).await?;
                 let length = stream.read_buf(&mut received).await?;
                 let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n");
-                stream.write_all(&[head.into_bytes(), received].concat()).await
+                stream
+                    .write_all(&[head.into_bytes(), received].concat())
+                    .await
             });
         }
     });
@@ -66,7 +68,12 @@ async fn start() -> Sidecar {
         ("mail", "10.96.0.2", GREETING, GREETING, "hello"),
     ] {
         start_application((pod, target).into(), greeting).await;
-        sidecar.cluster.extend(service(name, cluster_ip, ("undeclared", port), &[(pod, target).into()]));
+        sidecar.cluster.extend(service(
+            name,
+            cluster_ip,
+            ("undeclared", port),
+            &[(pod, target).into()],
+        ));
     }
     sidecar.apply(&[]).await;
     sidecar.envoy.wait_ready(3).await;
@@ -80,11 +87,21 @@ async fn connect(sidecar: &Sidecar, port: u16, is_mtls: bool) -> Box<dyn Stream>
         return Box::new(stream);
     }
     let tls = client_config(ClientTls {
-        identity: Some(SharedIdentity::new(sidecar.east.identity("spiffe://east.lab/ns/shop/sa/web"))),
-        server: ServerAuth::Bundles { bundles: bundles([&sidecar.east]), authorize: Arc::new(AllowAll) },
+        identity: Some(SharedIdentity::new(
+            sidecar.east.identity("spiffe://east.lab/ns/shop/sa/web"),
+        )),
+        server: ServerAuth::Bundles {
+            bundles: bundles([&sidecar.east]),
+            authorize: Arc::new(AllowAll),
+        },
         alpn: vec![b"istio".to_vec()],
     });
-    Box::new(TlsConnector::from(tls.unwrap()).connect(SNI.try_into().unwrap(), stream).await.unwrap())
+    Box::new(
+        TlsConnector::from(tls.unwrap())
+            .connect(SNI.try_into().unwrap(), stream)
+            .await
+            .unwrap(),
+    )
 }
 
 /// Sends each part after a pause, and returns all that arrives.
@@ -92,7 +109,10 @@ async fn send_slowly(sidecar: &Sidecar, is_mtls: bool, parts: &[&str], closes: b
     let (mut stream, mut response) = (connect(sidecar, WEB, is_mtls).await, Vec::new());
     for part in parts {
         let early = timeout(DETECTION_TIME * 3, stream.read_u8()).await;
-        assert!(!matches!(early, Ok(Ok(_))), "nothing arrives during the pause");
+        assert!(
+            !matches!(early, Ok(Ok(_))),
+            "nothing arrives during the pause"
+        );
         let _denied = stream.write_all(part.as_bytes()).await;
     }
     if closes {
@@ -107,17 +127,32 @@ fn sidecar_removes_the_identity_header_of_a_slow_client() {
     in_network_namespace(async {
         let mut sidecar = start().await;
         let (start, end) = REQUEST.split_at(5);
-        for (is_mtls, parts) in [(false, &[REQUEST][..]), (true, &[REQUEST]), (false, &[start, end])] {
+        for (is_mtls, parts) in [
+            (false, &[REQUEST][..]),
+            (true, &[REQUEST]),
+            (false, &[start, end]),
+        ] {
             let response = send_slowly(&sidecar, is_mtls, parts, false).await;
-            assert!(response.contains("GET / ") && !response.contains("forged"), "{is_mtls}: {response}");
+            assert!(
+                response.contains("GET / ") && !response.contains("forged"),
+                "{is_mtls}: {response}"
+            );
         }
 
         let rule = json!({"to": [{"operation": {"ports": [WEB.to_string()]}}]});
         sidecar
-            .apply(&[resource("AuthorizationPolicy", "deny", json!({"action": "DENY", "rules": [rule]}))])
+            .apply(&[resource(
+                "AuthorizationPolicy",
+                "deny",
+                json!({"action": "DENY", "rules": [rule]}),
+            )])
             .await;
         for is_mtls in [false, true] {
-            assert_eq!(send_slowly(&sidecar, is_mtls, &[REQUEST], false).await, "", "{is_mtls}");
+            assert_eq!(
+                send_slowly(&sidecar, is_mtls, &[REQUEST], false).await,
+                "",
+                "{is_mtls}"
+            );
         }
     });
 }
@@ -129,7 +164,10 @@ fn sidecar_forwards_other_protocols_on_undeclared_ports() {
         for is_mtls in [false, true] {
             for (message, closes) in [("\0binary", false), ("last words\n", true)] {
                 let response = send_slowly(&sidecar, is_mtls, &[message], closes).await;
-                assert!(response.ends_with(message), "{is_mtls} {message}: {response}");
+                assert!(
+                    response.ends_with(message),
+                    "{is_mtls} {message}: {response}"
+                );
             }
             for port in [GREETING, WEB_GREETING] {
                 let mut stream = connect(&sidecar, port, is_mtls).await;

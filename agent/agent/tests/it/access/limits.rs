@@ -17,8 +17,11 @@ fn policy(limits: &Value) -> Value {
 async fn requests_over_the_limit_are_refused() {
     let mut target = Target::start().await;
     let east = target.east();
-    let [web, other] = ["spiffe://east.lab/ns/shop/sa/web", "spiffe://east.lab/ns/shop/sa/other"]
-        .map(|id| Caller::Workload(&east, id));
+    let [web, other] = [
+        "spiffe://east.lab/ns/shop/sa/web",
+        "spiffe://east.lab/ns/shop/sa/other",
+    ]
+    .map(|id| Caller::Workload(&east, id));
     let limits = json!([
         { "requests": 3, "seconds": 3600, "perClient": true, "methods": ["GET"], "paths": ["/a*"] },
         { "requests": 2, "seconds": 3600, "paths": ["/sum"] },
@@ -26,7 +29,11 @@ async fn requests_over_the_limit_are_refused() {
     target.apply_with(&[], &[policy(&limits)]).await;
     let accepted = async |caller, request: &str| {
         let mut accepted = 0;
-        while !target.send(caller, request).await.starts_with("HTTP/1.1 429") {
+        while !target
+            .send(caller, request)
+            .await
+            .starts_with("HTTP/1.1 429")
+        {
             accepted += 1;
             assert!(accepted < 10, "{request} has no limit");
         }
@@ -34,7 +41,11 @@ async fn requests_over_the_limit_are_refused() {
     };
     for caller in [web, other, Caller::Plain] {
         assert_eq!(accepted(caller, "GET /a?b").await, 3);
-        assert_eq!(accepted(caller, "GET /ab").await, 0, "the limit is for all paths together");
+        assert_eq!(
+            accepted(caller, "GET /ab").await,
+            0,
+            "the limit is for all paths together"
+        );
         for request in ["POST /a", "GET /b"] {
             for _ in 0..5 {
                 assert!(target.allows(caller, request).await, "{request}");
@@ -42,15 +53,22 @@ async fn requests_over_the_limit_are_refused() {
         }
     }
     assert_eq!(accepted(web, "GET /sum").await, 2);
-    assert_eq!(accepted(other, "GET /sum").await, 0, "the limit is for all clients together");
+    assert_eq!(
+        accepted(other, "GET /sum").await,
+        0,
+        "the limit is for all clients together"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_counts_requests_for_limits_of_several_pods() {
     let mut target = Target::start().await;
     let east = target.east();
-    let [web, other] = ["spiffe://east.lab/ns/shop/sa/web", "spiffe://east.lab/ns/shop/sa/other"]
-        .map(|id| Caller::Workload(&east, id));
+    let [web, other] = [
+        "spiffe://east.lab/ns/shop/sa/web",
+        "spiffe://east.lab/ns/shop/sa/other",
+    ]
+    .map(|id| Caller::Workload(&east, id));
     let limit = |scope: &str, path: &str, on_failure: &str| {
         json!({
             "requests": 2, "seconds": 60, "perClient": true, "paths": [path], "scope": scope, "onFailure": on_failure,
@@ -64,10 +82,16 @@ async fn agent_counts_requests_for_limits_of_several_pods() {
     target.apply_with(&[], &[policy(&limits)]).await;
     for (caller, path) in [(web, "/cluster"), (other, "/cluster"), (web, "/all")] {
         for _ in 0..2 {
-            assert!(target.allows(caller, &format!("GET {path}")).await, "{path}");
+            assert!(
+                target.allows(caller, &format!("GET {path}")).await,
+                "{path}"
+            );
         }
         let response = target.send(caller, &format!("GET {path}")).await;
-        assert!(response.starts_with("HTTP/1.1 429") && response.contains("retry-after: 60"), "{response}");
+        assert!(
+            response.starts_with("HTTP/1.1 429") && response.contains("retry-after: 60"),
+            "{response}"
+        );
     }
     // No federation server runs.
     let response = target.send(web, "GET /strict").await;
@@ -89,5 +113,9 @@ async fn gateways_limit_the_requests_of_each_address() {
             assert_eq!(edge.get_path(path).await.status, status, "{path}");
         }
     }
-    assert_eq!(edge.status_for(unused_address()).await, 200, "another address has a limit of its own");
+    assert_eq!(
+        edge.status_for(unused_address()).await,
+        200,
+        "another address has a limit of its own"
+    );
 }

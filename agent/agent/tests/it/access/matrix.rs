@@ -24,7 +24,11 @@ type Refusals = [Option<&'static str>; 3];
 #[tokio::test(flavor = "multi_thread")]
 async fn each_kind_of_rule_decides_about_each_kind_of_client() {
     let mut target = Target::start().await;
-    let (east, west, partner) = (target.east(), Ca(Arc::clone(&target.sidecar.west.0)), Ca::new("partner"));
+    let (east, west, partner) = (
+        target.east(),
+        Ca(Arc::clone(&target.sidecar.west.0)),
+        Ca::new("partner"),
+    );
     let revoked = "spiffe://west.lab/ns/shop/sa/revoked";
     let bundle = Arc::make_mut(&mut target.sidecar.gateways.trust)
         .bundles
@@ -37,11 +41,31 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
     // For the local cluster, the other one, and a client without a sidecar. Clients without a valid certificate are always refused.
     let cases: [(&str, Option<Value>, Refusals); 9] = [
         ("no rule", None, [None; 3]),
-        ("ALLOW own", Some(json!({ "rules": own })), [None, Some(POLICY), Some(POLICY)]),
-        ("ALLOW other", Some(json!({ "rules": other })), [Some(POLICY), None, Some(POLICY)]),
-        ("ALLOW *", Some(json!({ "rules": from("*") })), [None, Some(POLICY), Some(POLICY)]),
-        ("DENY other", Some(json!({ "action": "DENY", "rules": other })), [None, Some(POLICY), None]),
-        ("AUDIT", Some(json!({ "action": "AUDIT", "rules": [{}] })), [None; 3]),
+        (
+            "ALLOW own",
+            Some(json!({ "rules": own })),
+            [None, Some(POLICY), Some(POLICY)],
+        ),
+        (
+            "ALLOW other",
+            Some(json!({ "rules": other })),
+            [Some(POLICY), None, Some(POLICY)],
+        ),
+        (
+            "ALLOW *",
+            Some(json!({ "rules": from("*") })),
+            [None, Some(POLICY), Some(POLICY)],
+        ),
+        (
+            "DENY other",
+            Some(json!({ "action": "DENY", "rules": other })),
+            [None, Some(POLICY), None],
+        ),
+        (
+            "AUDIT",
+            Some(json!({ "action": "AUDIT", "rules": [{}] })),
+            [None; 3],
+        ),
         (
             "CUSTOM",
             Some(json!({ "action": "CUSTOM", "provider": { "name": "unknown" }, "rules": other })),
@@ -52,11 +76,24 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
     ];
     for (name, policy, expected) in cases {
         let mtls = json!({"mtls": {"mode": if name == "STRICT" { name } else { "PERMISSIVE" }}});
-        target.apply_with(policy.as_slice(), &[resource("PeerAuthentication", "default", mtls)]).await;
+        target
+            .apply_with(
+                policy.as_slice(),
+                &[resource("PeerAuthentication", "default", mtls)],
+            )
+            .await;
         let [for_own, for_other, for_plain] = expected;
         for (caller, client, refusal) in [
-            ("own cluster", Caller::Workload(&east, "spiffe://east.lab/ns/shop/sa/web"), for_own),
-            ("other cluster", Caller::Workload(&west, "spiffe://west.lab/ns/shop/sa/web"), for_other),
+            (
+                "own cluster",
+                Caller::Workload(&east, "spiffe://east.lab/ns/shop/sa/web"),
+                for_own,
+            ),
+            (
+                "other cluster",
+                Caller::Workload(&west, "spiffe://west.lab/ns/shop/sa/web"),
+                for_other,
+            ),
             ("no sidecar", Caller::Plain, for_plain),
             (
                 "other trust domain",
@@ -66,16 +103,30 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
             ("no certificate", Caller::Anonymous, Some(NO_CERTIFICATE)),
             ("revoked", Caller::Workload(&west, revoked), Some(REVOKED)),
         ] {
-            let count =
-                async || target.sidecar.envoy.stats(refusal.unwrap_or("none")).await.values().sum::<u64>();
+            let count = async || {
+                target
+                    .sidecar
+                    .envoy
+                    .stats(refusal.unwrap_or("none"))
+                    .await
+                    .values()
+                    .sum::<u64>()
+            };
             let before = count().await;
             let response = target.try_send(client, "GET /").await;
-            let is_allowed =
-                response.as_ref().is_ok_and(|response| response.contains("x-envoy-upstream-service-time"));
-            assert_eq!(is_allowed, refusal.is_none(), "{name}, {caller}: {response:?}");
+            let is_allowed = response
+                .as_ref()
+                .is_ok_and(|response| response.contains("x-envoy-upstream-service-time"));
+            assert_eq!(
+                is_allowed,
+                refusal.is_none(),
+                "{name}, {caller}: {response:?}"
+            );
             // Envoy sends a TLS alert before it counts the failure.
-            let counted =
-                eventually(DEADLINE, async || count().await - before == u64::from(!is_allowed)).await;
+            let counted = eventually(DEADLINE, async || {
+                count().await - before == u64::from(!is_allowed)
+            })
+            .await;
             assert!(counted.is_ok(), "{name}, {caller}: {refusal:?}");
         }
     }

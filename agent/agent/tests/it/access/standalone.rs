@@ -29,7 +29,12 @@ struct Server {
 }
 
 impl Server {
-    async fn start(port_name: &str, backend: SocketAddr, protocol: XdsProtocol, omitted: &[&str]) -> Self {
+    async fn start(
+        port_name: &str,
+        backend: SocketAddr,
+        protocol: XdsProtocol,
+        omitted: &[&str],
+    ) -> Self {
         let (mut mesh, id) = (Mesh::start().await, port("demo/shop", PORT));
         let listen = SocketAddr::new(unused_address(), 15_006);
         let route = ExportedPort {
@@ -52,53 +57,108 @@ impl Server {
             listen,
             backend,
         };
-        let meta = NodeMeta { inbound: vec![inbound], ..workload() };
-        let envoy =
-            Envoy::start_without(omitted, &mesh.agent, "shop", protocol, meta, &["lds", "ecds", "sds"]).await;
+        let meta = NodeMeta {
+            inbound: vec![inbound],
+            ..workload()
+        };
+        let envoy = Envoy::start_without(
+            omitted,
+            &mesh.agent,
+            "shop",
+            protocol,
+            meta,
+            &["lds", "ecds", "sds"],
+        )
+        .await;
         envoy.wait_ready(1).await;
-        Self { mesh, envoy, listen }
+        Self {
+            mesh,
+            envoy,
+            listen,
+        }
     }
 
     async fn connect(&self, account: &str) -> TlsStream<TcpStream> {
-        let identity = self.mesh.west.identity(&format!("spiffe://west.lab/ns/demo/sa/{account}"));
-        mtls_connect(self.listen, "shop", Some(identity), bundles([&self.mesh.east])).await.unwrap()
+        let identity = self
+            .mesh
+            .west
+            .identity(&format!("spiffe://west.lab/ns/demo/sa/{account}"));
+        mtls_connect(
+            self.listen,
+            "shop",
+            Some(identity),
+            bundles([&self.mesh.east]),
+        )
+        .await
+        .unwrap()
     }
 
     async fn wait_status(&self, expected: u16) {
-        let status = async || get_on(self.connect("client").await, "shop", PATH).await.unwrap().0;
-        eventually(DEADLINE, async || status().await == expected).await.unwrap();
+        let status = async || {
+            get_on(self.connect("client").await, "shop", PATH)
+                .await
+                .unwrap()
+                .0
+        };
+        eventually(DEADLINE, async || status().await == expected)
+            .await
+            .unwrap();
     }
 
     async fn wait_greeted(&self, expected: [bool; 2]) {
-        let is_greeted = async |account| within_deadline(self.connect(account).await.read_u8()).await.is_ok();
-        eventually(DEADLINE, async || [is_greeted("client").await, is_greeted("denied").await] == expected)
-            .await
-            .unwrap();
+        let is_greeted = async |account| {
+            within_deadline(self.connect(account).await.read_u8())
+                .await
+                .is_ok()
+        };
+        eventually(DEADLINE, async || {
+            [is_greeted("client").await, is_greeted("denied").await] == expected
+        })
+        .await
+        .unwrap();
     }
 }
 
 fn deny(rule: Value) -> [Value; 1] {
-    [resource("AuthorizationPolicy", "deny", json!({"action": "DENY", "rules": [rule]}))]
+    [resource(
+        "AuthorizationPolicy",
+        "deny",
+        json!({"action": "DENY", "rules": [rule]}),
+    )]
 }
 
 #[tokio::test]
 async fn envoy_that_rejects_a_policy_denies_all_clients() {
     for protocol in [XdsProtocol::Delta, XdsProtocol::Sotw] {
-        let mut server =
-            Server::start("http", start_backend("shop").await, protocol, &["layered_runtime"]).await;
+        let mut server = Server::start(
+            "http",
+            start_backend("shop").await,
+            protocol,
+            &["layered_runtime"],
+        )
+        .await;
         server.wait_status(200).await;
 
-        server.mesh.translate(&deny(json!({"to": [{"operation": {"paths": [PATH]}}]})));
+        server
+            .mesh
+            .translate(&deny(json!({"to": [{"operation": {"paths": [PATH]}}]})));
         server.wait_status(403).await;
         let nodes = server.mesh.agent.status.wait_for(|_| true).await;
-        assert!(!nodes["shop"].synced && nodes["shop"].rejecting["ecds"].contains("RE2"), "{nodes:?}");
+        assert!(
+            !nodes["shop"].synced && nodes["shop"].rejecting["ecds"].contains("RE2"),
+            "{nodes:?}"
+        );
         if protocol == XdsProtocol::Delta {
             let rejected = server.mesh.agent.status.rejected_resources().all();
-            assert!(rejected["AuthorizationPolicy demo/deny"].contains("denies all clients"), "{rejected:?}");
+            assert!(
+                rejected["AuthorizationPolicy demo/deny"].contains("denies all clients"),
+                "{rejected:?}"
+            );
         }
 
-        let (_, sequence) =
-            server.mesh.translate(&deny(json!({"to": [{"operation": {"methods": ["POST"]}}]})));
+        let (_, sequence) = server
+            .mesh
+            .translate(&deny(json!({"to": [{"operation": {"methods": ["POST"]}}]})));
         server.wait_status(200).await;
         assert!(
             within_deadline(server.mesh.agent.status.wait_applied("shop", sequence))
@@ -112,10 +172,12 @@ async fn envoy_that_rejects_a_policy_denies_all_clients() {
 #[tokio::test]
 async fn standalone_envoy_sends_no_greeting_to_a_denied_client() {
     for omitted in [&[][..], &["layered_runtime"]] {
-        let mut server = Server::start("tcp", greeting_server().await, XdsProtocol::Delta, omitted).await;
+        let mut server =
+            Server::start("tcp", greeting_server().await, XdsProtocol::Delta, omitted).await;
         server.wait_greeted([true, true]).await;
 
-        let policy = deny(json!({"from": [{"source": {"principals": ["west.lab/ns/demo/sa/denied"]}}]}));
+        let policy =
+            deny(json!({"from": [{"source": {"principals": ["west.lab/ns/demo/sa/denied"]}}]}));
         server.mesh.publish(&server.envoy, &policy).await;
         server.wait_greeted([true, false]).await;
 

@@ -24,7 +24,10 @@ impl Issuer {
     fn new(algorithm: Algorithm) -> Self {
         let pair = |algorithm| KeyPair::generate_for(algorithm).unwrap();
         let (key, public) = match algorithm {
-            Algorithm::HS256 => (EncodingKey::from_secret(b"a secret with at least 32 characters"), None),
+            Algorithm::HS256 => (
+                EncodingKey::from_secret(b"a secret with at least 32 characters"),
+                None,
+            ),
             Algorithm::ES256 => {
                 let pem = pair(&rcgen::PKCS_ECDSA_P256_SHA256).serialize_pem();
                 (EncodingKey::from_ec_pem(pem.as_bytes()), None)
@@ -37,15 +40,26 @@ impl Issuer {
                 let pair = pair(&rcgen::PKCS_ED25519);
                 let x = BASE64_URL_SAFE_NO_PAD.encode(pair.public_key_raw());
                 let public = json!({ "kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "x": x });
-                (EncodingKey::from_ed_pem(pair.serialize_pem().as_bytes()), Some(public))
+                (
+                    EncodingKey::from_ed_pem(pair.serialize_pem().as_bytes()),
+                    Some(public),
+                )
             }
-            _ => (EncodingKey::from_rsa_pem(pair(&rcgen::PKCS_RSA_SHA256).serialize_pem().as_bytes()), None),
+            _ => (
+                EncodingKey::from_rsa_pem(pair(&rcgen::PKCS_RSA_SHA256).serialize_pem().as_bytes()),
+                None,
+            ),
         };
         let key = key.unwrap();
-        let of_key = || serde_json::to_value(Jwk::from_encoding_key(&key, algorithm).unwrap()).unwrap();
+        let of_key =
+            || serde_json::to_value(Jwk::from_encoding_key(&key, algorithm).unwrap()).unwrap();
         let mut public = public.unwrap_or_else(of_key);
         public["kid"] = format!("{algorithm:?}").into();
-        Self { algorithm, key, public }
+        Self {
+            algorithm,
+            key,
+            public,
+        }
     }
 
     fn id(&self) -> String {
@@ -54,9 +68,15 @@ impl Issuer {
 
     /// A token with these claims, and those that every token has.
     fn sign(&self, claims: Value) -> String {
-        let mut all = json!({ "iss": ISSUER, "sub": "ana", "aud": ["shop", "pay"], "exp": in_seconds(600) });
-        all.as_object_mut().unwrap().extend(claims.as_object().unwrap().clone());
-        let header = Header { kid: Some(self.id()), ..Header::new(self.algorithm) };
+        let mut all =
+            json!({ "iss": ISSUER, "sub": "ana", "aud": ["shop", "pay"], "exp": in_seconds(600) });
+        all.as_object_mut()
+            .unwrap()
+            .extend(claims.as_object().unwrap().clone());
+        let header = Header {
+            kid: Some(self.id()),
+            ..Header::new(self.algorithm)
+        };
         encode(&header, &all, &self.key).unwrap()
     }
 }
@@ -94,32 +114,52 @@ async fn tokens_are_verified_and_their_claims_decide() {
     edge.apply(&[authentication(rule.clone())]).await;
 
     for issuer in &issuers {
-        assert_eq!(edge.get_with(&issuer.sign(json!({}))).await.status, 200, "{}", issuer.id());
+        assert_eq!(
+            edge.get_with(&issuer.sign(json!({}))).await.status,
+            200,
+            "{}",
+            issuer.id()
+        );
     }
     let [issuer, ..] = &issuers;
     let forged = Issuer::new(Algorithm::RS256).sign(json!({}));
     for (token, expected) in [
         (issuer.sign(json!({ "exp": in_seconds(0) - 120 })), 401),
-        (issuer.sign(json!({ "iss": "https://other.example.com" })), 401),
+        (
+            issuer.sign(json!({ "iss": "https://other.example.com" })),
+            401,
+        ),
         (issuer.sign(json!({ "aud": "other" })), 403),
         (forged, 401),
         ("none".to_owned(), 401),
     ] {
         assert_eq!(edge.get_with(&token).await.status, expected, "{token}");
     }
-    assert_eq!(edge.get(&[]).await.status, 200, "no policy requires a token");
+    assert_eq!(
+        edge.get(&[]).await.status,
+        200,
+        "no policy requires a token"
+    );
     let mut by_label = authentication(json!({ "issuer": "partner", "jwks": keys }));
     by_label["spec"]["selector"] =
         json!({ "matchLabels": { "gateway.networking.k8s.io/gateway-name": "edge" } });
     edge.apply(&[authentication(rule.clone()), by_label]).await;
     for name in [ISSUER, "partner"] {
-        assert_eq!(edge.get_with(&issuer.sign(json!({ "iss": name }))).await.status, 200, "{name}");
+        assert_eq!(
+            edge.get_with(&issuer.sign(json!({ "iss": name })))
+                .await
+                .status,
+            200,
+            "{name}"
+        );
     }
 
-    let claims = json!({ "scope": "read write", "realm": { "roles": ["admin", "user"] }, "azp": "web" });
+    let claims =
+        json!({ "scope": "read write", "realm": { "roles": ["admin", "user"] }, "azp": "web" });
     let token = issuer.sign(claims);
-    let principal =
-        |principal: &str| allow(json!({ "from": [{ "source": { "requestPrincipals": [principal] } }] }));
+    let principal = |principal: &str| {
+        allow(json!({ "from": [{ "source": { "requestPrincipals": [principal] } }] }))
+    };
     for (policy, expected) in [
         (principal("https://id.example.com/ana"), 200),
         (principal("https://id.example.com/*"), 200),
@@ -128,7 +168,10 @@ async fn tokens_are_verified_and_their_claims_decide() {
         (principal("*"), 200),
         (principal("https://id.example.com/ben"), 403),
         (principal("https://id.example.com"), 403),
-        (when("request.auth.principal", "https://id.example.com/ana"), 200),
+        (
+            when("request.auth.principal", "https://id.example.com/ana"),
+            200,
+        ),
         (when("request.auth.audiences", "shop"), 200),
         (when("request.auth.audiences", "web"), 403),
         (when("request.auth.presenter", "web"), 200),
@@ -137,7 +180,8 @@ async fn tokens_are_verified_and_their_claims_decide() {
         (when("request.auth.claims[realm][roles]", "admin"), 200),
         (when("request.auth.claims[realm][roles]", "root"), 403),
     ] {
-        edge.apply(&[authentication(rule.clone()), policy.clone()]).await;
+        edge.apply(&[authentication(rule.clone()), policy.clone()])
+            .await;
         assert_eq!(edge.get_with(&token).await.status, expected, "{policy}");
         assert_eq!(edge.get(&[]).await.status, 403, "without a token: {policy}");
     }
@@ -159,19 +203,40 @@ async fn claims_become_headers_that_clients_cannot_set() {
     edge.apply(&[authentication(rule.clone())]).await;
     let token = issuer.sign(json!({}));
     let header = format!("T {token}");
-    let answer = edge.get(&[("x-token", &header), ("x-user", "root")]).await.request();
+    let answer = edge
+        .get(&[("x-token", &header), ("x-user", "root")])
+        .await
+        .request();
     assert_eq!(answer["headers"]["x-user"], "ana");
     assert!(answer["headers"]["x-claims"].is_string() && answer["headers"]["x-token"].is_null());
-    let answer = edge.get(&[("x-user", "root"), ("x-claims", "e30")]).await.request();
-    assert_eq!((&answer["headers"]["x-user"], &answer["headers"]["x-claims"]), (&Value::Null, &Value::Null));
+    let answer = edge
+        .get(&[("x-user", "root"), ("x-claims", "e30")])
+        .await
+        .request();
+    assert_eq!(
+        (&answer["headers"]["x-user"], &answer["headers"]["x-claims"]),
+        (&Value::Null, &Value::Null)
+    );
     // A preflight request skips the validation.
     let answer = edge.send_preflight("x-user", "root").await.request();
-    assert!(answer["headers"]["origin"].is_string() && answer["headers"]["x-user"].is_null(), "{answer}");
+    assert!(
+        answer["headers"]["origin"].is_string() && answer["headers"]["x-user"].is_null(),
+        "{answer}"
+    );
     let cookie = format!("session={token}");
-    assert_eq!(edge.get(&[("cookie", &cookie)]).await.request()["headers"]["x-user"], "ana");
-    assert_eq!(edge.get_path(&format!("/?token={token}")).await.request()["headers"]["x-user"], "ana");
+    assert_eq!(
+        edge.get(&[("cookie", &cookie)]).await.request()["headers"]["x-user"],
+        "ana"
+    );
+    assert_eq!(
+        edge.get_path(&format!("/?token={token}")).await.request()["headers"]["x-user"],
+        "ana"
+    );
 
     rule["forwardOriginalToken"] = true.into();
     edge.apply(&[authentication(rule)]).await;
-    assert_eq!(edge.get(&[("x-token", &header)]).await.request()["headers"]["x-token"], header);
+    assert_eq!(
+        edge.get(&[("x-token", &header)]).await.request()["headers"]["x-token"],
+        header
+    );
 }

@@ -54,11 +54,23 @@ fn selecting(name: &str, cluster_ip: &str, app: &str, port: u16, endpoint: &str)
 
 fn base() -> Vec<Value> {
     let envoy = |name: &str, account: &str, address: &str| {
-        pod(name, account, address, json!({MANAGED_LABEL.0: MANAGED_LABEL.1, GATEWAY_LABEL: name}))
+        pod(
+            name,
+            account,
+            address,
+            json!({MANAGED_LABEL.0: MANAGED_LABEL.1, GATEWAY_LABEL: name}),
+        )
     };
     let on_node = |node: &str, namespace: &str, name: &str, account: &str, host: u8| {
-        let mut pod =
-            in_namespace(namespace, pod(name, account, format!("10.0.0.{host}"), json!({"app": name})));
+        let mut pod = in_namespace(
+            namespace,
+            pod(
+                name,
+                account,
+                format!("10.0.0.{host}"),
+                json!({"app": name}),
+            ),
+        );
         pod["spec"]["nodeName"] = node.into();
         pod
     };
@@ -85,13 +97,34 @@ fn base() -> Vec<Value> {
         on_node("a", "kube-system", "proxy-a", "isthmus-node", 3),
         on_node("b", "kube-system", "proxy-b", "isthmus-node", 4),
     ];
-    all.extend(service("waypoint", "10.96.0.9", ("tcp", 15_008), &[parse(ENVOY)]));
+    all.extend(service(
+        "waypoint",
+        "10.96.0.9",
+        ("tcp", 15_008),
+        &[parse(ENVOY)],
+    ));
     all.extend(service("api", "10.96.0.2", ("http", 80), &[]));
     all.extend(selecting("web", "10.96.0.1", "web", 80, "10.0.0.1:9080"));
-    all.extend(selecting("metrics", "10.96.0.3", "web", 90, "10.0.0.1:9090"));
+    all.extend(selecting(
+        "metrics",
+        "10.96.0.3",
+        "web",
+        90,
+        "10.0.0.1:9090",
+    ));
     for (namespace, name, host) in [("other", "store", 5), ("sidecars", "till", 6)] {
-        let service = selecting(name, &format!("10.96.0.{host}"), name, 80, &format!("10.0.0.{host}:9080"));
-        all.extend(service.into_iter().map(|resource| in_namespace(namespace, resource)));
+        let service = selecting(
+            name,
+            &format!("10.96.0.{host}"),
+            name,
+            80,
+            &format!("10.0.0.{host}:9080"),
+        );
+        all.extend(
+            service
+                .into_iter()
+                .map(|resource| in_namespace(namespace, resource)),
+        );
     }
     all
 }
@@ -99,24 +132,51 @@ fn base() -> Vec<Value> {
 /// The namespace `demo` is ambient and uses the waypoint, `other` is only ambient, and `sidecars` has sidecars.
 fn cluster(added: &[Value]) -> (Resources, Translator) {
     let mut all = Resources::decode(base().iter().chain(added));
-    let without_sidecar: Vec<_> =
-        all.mesh.pods.extract_if(.., |key, _| &*key.namespace != "sidecars").collect();
+    let without_sidecar: Vec<_> = all
+        .mesh
+        .pods
+        .extract_if(.., |key, _| &*key.namespace != "sidecars")
+        .collect();
     for (key, pod) in without_sidecar {
         let (uid, has_proxy) = (key.name.to_string(), pod.labels.contains_key(GATEWAY_LABEL));
-        let network = PodNetwork { uid, has_proxy, condition: Some(true), ..PodNetwork::default() };
-        let pod = MeshPod { network: Some(network.into()), ..Arc::unwrap_or_clone(pod) };
+        let network = PodNetwork {
+            uid,
+            has_proxy,
+            condition: Some(true),
+            ..PodNetwork::default()
+        };
+        let pod = MeshPod {
+            network: Some(network.into()),
+            ..Arc::unwrap_or_clone(pod)
+        };
         all.mesh.pods_without_sidecar.insert(key, pod.into());
     }
     let mode = ("istio.io/dataplane-mode", "ambient");
-    for (namespace, labels) in [("demo", vec![mode, (LABEL, "waypoint")]), ("other", vec![mode])] {
-        let labels = labels.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
-        all.mesh.namespaces.insert(parse(namespace), Arc::new(labels.collect()));
+    for (namespace, labels) in [
+        ("demo", vec![mode, (LABEL, "waypoint")]),
+        ("other", vec![mode]),
+    ] {
+        let labels = labels
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value.to_owned()));
+        all.mesh
+            .namespaces
+            .insert(parse(namespace), Arc::new(labels.collect()));
     }
     let (system, nodes) = (parse("isthmus-system"), parse("kube-system"));
-    let ambient = AmbientSettings { system, nodes, reads_istio_label: true, has_machines: false };
+    let ambient = AmbientSettings {
+        system,
+        nodes,
+        reads_istio_label: true,
+        has_machines: false,
+    };
     all.mesh = ambient.enroll(&all.mesh, &all.objects.workload_entries);
     let aliases = TrustDomainAliases([parse("west.lab")].into());
-    let settings = MeshSettings { semantics: Semantics::Istio, aliases, ..settings() };
+    let settings = MeshSettings {
+        semantics: Semantics::Istio,
+        aliases,
+        ..settings()
+    };
     (all, Translator::new(settings))
 }
 
@@ -131,7 +191,8 @@ fn translate(added: &[Value]) -> Arc<Ir> {
 
 /// One of the Services of `web`, with labels.
 fn labeled(name: &str, labels: Value) -> Value {
-    let is_service = |resource: &Value| resource["kind"] == "Service" && resource["metadata"]["name"] == name;
+    let is_service =
+        |resource: &Value| resource["kind"] == "Service" && resource["metadata"]["name"] == name;
     let mut service = base().into_iter().find(is_service).unwrap();
     service["metadata"]["labels"] = labels;
     service
@@ -140,15 +201,30 @@ fn labeled(name: &str, labels: Value) -> Value {
 #[test]
 fn objects_of_the_waypoint_have_the_name_of_its_gateway() {
     let Translation { ir, ingresses, .. } = translation(&[], config([]));
-    let pods = ingresses.gateways.values().find_map(|gateway| gateway.pods.as_ref()).unwrap();
-    assert_eq!([pods.deployment.as_str(), pods.account.as_str()], ["waypoint"; 2]);
-    let ids: Vec<_> = ir.waypoints.values().map(|waypoint| waypoint.id.to_string()).collect();
+    let pods = ingresses
+        .gateways
+        .values()
+        .find_map(|gateway| gateway.pods.as_ref())
+        .unwrap();
+    assert_eq!(
+        [pods.deployment.as_str(), pods.account.as_str()],
+        ["waypoint"; 2]
+    );
+    let ids: Vec<_> = ir
+        .waypoints
+        .values()
+        .map(|waypoint| waypoint.id.to_string())
+        .collect();
     assert_eq!(ids, ["spiffe://east.lab/ns/demo/sa/waypoint"]);
 }
 
 #[test]
 fn service_account_of_an_application_never_becomes_a_waypoint() {
-    assert!(translate(&[pod("cart", "waypoint", "10.0.0.7", json!({}))]).waypoints.is_empty());
+    assert!(
+        translate(&[pod("cart", "waypoint", "10.0.0.7", json!({}))])
+            .waypoints
+            .is_empty()
+    );
 }
 
 #[test]
@@ -159,12 +235,20 @@ fn pod_has_the_waypoint_of_its_services_or_else_of_its_namespace() {
         (vec![], Some("waypoint")),
         (vec![named("web", "own")], Some("own")),
         (vec![named("metrics", "none")], Some("waypoint")),
-        (vec![named("metrics", "none"), named("web", "own")], Some("own")),
+        (
+            vec![named("metrics", "none"), named("web", "own")],
+            Some("own"),
+        ),
         (vec![named("metrics", "none"), named("web", "none")], None),
         (vec![labeled("web", shared)], Some("other/waypoint")),
     ] {
         let ir = translate(&services);
-        let name = ir.workloads.get("demo/web").unwrap().labels.get(USE_WAYPOINT);
+        let name = ir
+            .workloads
+            .get("demo/web")
+            .unwrap()
+            .labels
+            .get(USE_WAYPOINT);
         assert_eq!(name.map(String::as_str), expected, "{services:?}");
     }
 }

@@ -45,12 +45,15 @@ fn machine_takes_no_address_that_is_in_use() {
     });
     let entries = Resources::decode(&resources).objects.workload_entries;
     let Translation { ir, mesh, .. } = Cluster::new(resources).translation(config([]));
-    let service =
-        json!({"metadata": {"name": "db"}, "spec": {"selector": {"app": "db"}, "ports": [{"port": 5432}]}});
+    let service = json!({"metadata": {"name": "db"}, "spec": {"selector": {"app": "db"}, "ports": [{"port": 5432}]}});
     let service = serde_json::from_value(service).unwrap();
     for (name, .., is_accepted) in machines {
         let key = ObjectKey::from(format!("demo/{name}"));
-        assert_eq!(ir.machine(&format!("demo/machine:{name}")).is_some(), is_accepted, "{name}");
+        assert_eq!(
+            ir.machine(&format!("demo/machine:{name}")).is_some(),
+            is_accepted,
+            "{name}"
+        );
         assert_eq!(
             endpoint_slice(&mesh, &service, &key, &entries[&key], true).is_some(),
             is_accepted,
@@ -61,8 +64,12 @@ fn machine_takes_no_address_that_is_in_use() {
 
 #[test]
 fn service_selects_only_the_redirected_ports_of_a_machine() {
-    let entries = Resources::decode(&[machine("one", "192.0.2.1")]).objects.workload_entries;
-    let mesh = Cluster::new([machine("one", "192.0.2.1")]).translation(config([])).mesh;
+    let entries = Resources::decode(&[machine("one", "192.0.2.1")])
+        .objects
+        .workload_entries;
+    let mesh = Cluster::new([machine("one", "192.0.2.1")])
+        .translation(config([]))
+        .mesh;
     let (key, entry) = entries.iter().next().unwrap();
     let port = |selector: Value, port: Value| {
         let service = serde_json::from_value(
@@ -71,9 +78,11 @@ fn service_selects_only_the_redirected_ports_of_a_machine() {
         .unwrap();
         endpoint_slice(&mesh, &service, key, entry, true)?.ports?[0].port
     };
-    for listed in
-        [json!({"port": 5432}), json!({"name": "sql", "port": 1}), json!({"port": 1, "targetPort": "sql"})]
-    {
+    for listed in [
+        json!({"port": 5432}),
+        json!({"name": "sql", "port": 1}),
+        json!({"port": 1, "targetPort": "sql"}),
+    ] {
         assert_eq!(port(json!({"app": "db"}), listed.clone()), Some(5_432));
         assert_eq!(
             [json!({}), json!({"app": "web"})].map(|selector| port(selector, listed.clone())),

@@ -35,7 +35,9 @@ const WEB_SERVICE: &str = "10.96.0.1:80";
 
 fn isolated(test: impl AsyncFnOnce(Mesh)) {
     in_network_namespace(async {
-        shell(&format!("ip link add pods up type bridge; ip address add {NODE}/24 dev pods"));
+        shell(&format!(
+            "ip link add pods up type bridge; ip address add {NODE}/24 dev pods"
+        ));
         // Otherwise, a connection to a Service that no proxy has redirected would wait for its timeout.
         shell("ip route add local 10.96.0.0/16 dev lo");
         test(Mesh::start().await).await;
@@ -59,8 +61,15 @@ struct Mesh {
 
 impl Mesh {
     async fn start() -> Self {
-        let (ca, api, directory) = (Ca::new("east"), FakeApi::start().await, tempfile::tempdir().unwrap());
-        let options = ClientOptions { kubeconfig: Some(api.kubeconfig(directory.path())), context: None };
+        let (ca, api, directory) = (
+            Ca::new("east"),
+            FakeApi::start().await,
+            tempfile::tempdir().unwrap(),
+        );
+        let options = ClientOptions {
+            kubeconfig: Some(api.kubeconfig(directory.path())),
+            context: None,
+        };
         let conditions = PodConditions(connect(&options).await.unwrap());
         let mut mesh = Self {
             web: Host::start("web", "10.0.0.1").await,
@@ -69,8 +78,13 @@ impl Mesh {
             proxies: Vec::new(),
             cluster: Cluster::new(service("web", "10.96.0.1", ("tcp", 80), &[parse(WEB)])),
             federation: config([("east", &ca)]),
-            agent: start_with_nodes(&ca, parse(AGENT), Some(conditions), Some(parse(AGENT_FOR_MACHINES)))
-                .await,
+            agent: start_with_nodes(
+                &ca,
+                parse(AGENT),
+                Some(conditions),
+                Some(parse(AGENT_FOR_MACHINES)),
+            )
+            .await,
             api,
             ca,
             directory,
@@ -86,7 +100,11 @@ impl Mesh {
     fn apply(&mut self, resources: impl IntoIterator<Item = Value>) {
         self.cluster.resources.extend(resources);
         let sequence = self.agent.api.config.set(self.federation.clone());
-        self.agent.mesh.set(self.cluster.translate_with(self.federation.clone()), sequence, Instant::now());
+        self.agent.mesh.set(
+            self.cluster.translate_with(self.federation.clone()),
+            sequence,
+            Instant::now(),
+        );
     }
 
     fn write(&self, name: &str, text: &str) -> PathBuf {
@@ -97,7 +115,10 @@ impl Mesh {
 
     /// The keys with which a node proxy or a gateway finds the agent.
     fn agent_keys(&self, token: &str) -> String {
-        let (ca, token) = (self.directory.path().join("ca.pem"), self.write(token, token));
+        let (ca, token) = (
+            self.directory.path().join("ca.pem"),
+            self.write(token, token),
+        );
         format!(
             "agent = 'https://{AGENT}'\nagent_ca = '{}'\nagent_token_file = '{}'",
             ca.display(),
@@ -111,9 +132,15 @@ impl Mesh {
             Some(other) if binary == "isthmus-node" => PathBuf::from(other),
             _ => Path::new(env!("CARGO_BIN_EXE_isthmus-agent")).with_file_name(binary),
         };
-        assert!(binary.exists(), "{} does not exist; run `make programs`", binary.display());
+        assert!(
+            binary.exists(),
+            "{} does not exist; run `make programs`",
+            binary.display()
+        );
         let mut command = Command::new(binary);
-        command.arg("--config").arg(self.write(name, &format!("http_listen = '127.0.0.1:0'\n{config}")));
+        command
+            .arg("--config")
+            .arg(self.write(name, &format!("http_listen = '127.0.0.1:0'\n{config}")));
         command
     }
 
@@ -123,8 +150,10 @@ impl Mesh {
 
     /// `keys` are added to the table `host.kubernetes`.
     fn proxy_command(&self, node: &str, keys: &str) -> Command {
-        let (locks, agent) =
-            (self.directory.path().join(node), self.agent_keys(&format!("node@proxy-{node}")));
+        let (locks, agent) = (
+            self.directory.path().join(node),
+            self.agent_keys(&format!("node@proxy-{node}")),
+        );
         fs::create_dir_all(&locks).unwrap();
         let config = format!(
             "max_connections = 100\n[host.kubernetes]\n{agent}\nlock_dir = '{}'\n{keys}",
@@ -140,9 +169,16 @@ fn kill(process: &mut Child) {
 }
 
 fn strict() -> Value {
-    resource("PeerAuthentication", "all", json!({"mtls": {"mode": "STRICT"}}))
+    resource(
+        "PeerAuthentication",
+        "all",
+        json!({"mtls": {"mode": "STRICT"}}),
+    )
 }
 
 fn policy_for_account(action: &str, account: &str) -> Value {
-    policy(action, json!({"from": [{"source": {"principals": [format!("east.lab/ns/demo/sa/{account}")]}}]}))
+    policy(
+        action,
+        json!({"from": [{"source": {"principals": [format!("east.lab/ns/demo/sa/{account}")]}}]}),
+    )
 }

@@ -19,11 +19,16 @@ use crate::support::{config, egress, gateway_target, plain_target, port};
 fn clusterset() -> Clusterset {
     let (mut clusterset, id) = (config([]), port("demo/web", 80));
     let mut west = bundle("west.lab", 1, &[1]);
-    west.revoked =
-        [Revoked::Identity(parse("spiffe://west.lab/ns/a/sa/b")), Revoked::Certificate(parse("1f"))].into();
+    west.revoked = [
+        Revoked::Identity(parse("spiffe://west.lab/ns/a/sa/b")),
+        Revoked::Certificate(parse("1f")),
+    ]
+    .into();
     let trust = Arc::make_mut(&mut clusterset.trust);
     trust.bundles.insert(parse("west.lab"), west);
-    trust.cluster_domains.insert(parse("west.lab"), parse("west"));
+    trust
+        .cluster_domains
+        .insert(parse("west.lab"), parse("west"));
 
     let mut listed = gateway_target(parse("239.0.0.1:1"), "west", &id);
     listed.via = Via::Mtls {
@@ -42,39 +47,63 @@ fn clusterset() -> Clusterset {
         is_outdated: false,
     }));
     let priorities = [vec![plain_target(parse("10.0.0.8:80"))], vec![listed]];
-    clusterset.imports.insert(id.clone(), egress("240.0.0.1", AppProtocol::Http, priorities));
+    clusterset.imports.insert(
+        id.clone(),
+        egress("240.0.0.1", AppProtocol::Http, priorities),
+    );
     clusterset.exports.insert(
         id,
-        ExportedPort { scope: ExportScope::Clusters([parse("west")].into()), ..exported_route() },
+        ExportedPort {
+            scope: ExportScope::Clusters([parse("west")].into()),
+            ..exported_route()
+        },
     );
-    clusterset.exports.insert(port("demo/db", 80), exported_route());
+    clusterset
+        .exports
+        .insert(port("demo/db", 80), exported_route());
     clusterset
 }
 
 /// The first messages to a node proxy and to a machine, and an update that removes entries.
 fn messages() -> Vec<Changes> {
     let web = service("web", "10.96.0.1", ("grpc", 80), &[parse(WEB)]);
-    let all =
-        [resources::parse(include_str!("protocol.yaml")), web.clone(), vec![machine("vm", "192.0.2.1")]];
+    let all = [
+        resources::parse(include_str!("protocol.yaml")),
+        web.clone(),
+        vec![machine("vm", "192.0.2.1")],
+    ];
     let first = waypoints::cluster(all.concat()).translate_with(clusterset());
     let second = waypoints::cluster([all[0].clone(), web].concat()).translate();
-    let updates =
-        [(None, &first, "proxy-a"), (None, &first, "demo/machine:vm"), (Some(&*first), &second, "proxy-a")];
-    updates.map(|(last, ir, proxy)| Changes::between(last, ir, proxy).unwrap().in_version(1)).into()
+    let updates = [
+        (None, &first, "proxy-a"),
+        (None, &first, "demo/machine:vm"),
+        (Some(&*first), &second, "proxy-a"),
+    ];
+    updates
+        .map(|(last, ir, proxy)| Changes::between(last, ir, proxy).unwrap().in_version(1))
+        .into()
 }
 
 #[test]
 fn node_configuration_equals_that_of_the_previous_release() {
     let lines = || {
-        messages().iter().map(|changes| serde_json::to_string(changes).unwrap() + "\n").collect::<String>()
+        messages()
+            .iter()
+            .map(|changes| serde_json::to_string(changes).unwrap() + "\n")
+            .collect::<String>()
     };
-    let recorded = String::from_utf8(fixtures::load("node-changes.jsonl", || lines().into())).unwrap();
+    let recorded =
+        String::from_utf8(fixtures::load("node-changes.jsonl", || lines().into())).unwrap();
     // The default timeout is a value, not part of the format.
     let timeout = serde_json::to_string(&agent_data_plane::DEFAULT_CONNECT_TIMEOUT).unwrap();
     let recorded = recorded.replace(r#"{"secs":1,"nanos":0}"#, &timeout);
     assert_eq!(lines(), recorded);
     assert_eq!(
-        Vec::<Changes>::from_iter(recorded.lines().map(|line| serde_json::from_str(line).unwrap())),
+        Vec::<Changes>::from_iter(
+            recorded
+                .lines()
+                .map(|line| serde_json::from_str(line).unwrap())
+        ),
         messages()
     );
 }

@@ -14,7 +14,11 @@ use crate::support::within_deadline;
 const HOST: &str = "host: web.demo.svc.clusterset.local";
 
 async fn respond_with(response: &'static [u8]) -> Setup {
-    Setup::local("demo/web", service(AppProtocol::Http, [vec![raw_server(response).await]])).await
+    Setup::local(
+        "demo/web",
+        service(AppProtocol::Http, [vec![raw_server(response).await]]),
+    )
+    .await
 }
 
 /// A connection with a small receive buffer.
@@ -26,7 +30,9 @@ async fn connect(setup: &Setup) -> TcpStream {
 
 async fn read_to_end(mut stream: TcpStream) -> String {
     let mut response = String::new();
-    within_deadline(stream.read_to_string(&mut response)).await.unwrap();
+    within_deadline(stream.read_to_string(&mut response))
+        .await
+        .unwrap();
     response
 }
 
@@ -34,18 +40,28 @@ async fn read_to_end(mut stream: TcpStream) -> String {
 async fn client_without_keep_alive_can_pause_at_the_end_of_a_response() {
     // More than the kernel buffers, and less than Envoy does.
     const SIZE: usize = 8 * 1024 * 1024;
-    let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {SIZE}\r\n\r\n{}", "~".repeat(SIZE));
+    let response = format!(
+        "HTTP/1.1 200 OK\r\ncontent-length: {SIZE}\r\n\r\n{}",
+        "~".repeat(SIZE)
+    );
     let setup = respond_with(response.leak().as_bytes()).await;
     let mut stream = connect(&setup).await;
     stream
         .write_all(format!("GET / HTTP/1.1\r\n{HOST}\r\nconnection: close\r\n\r\n").as_bytes())
         .await
         .unwrap();
-    setup.envoy.wait_stat("http.outbound_http.downstream_rq_completed", 1).await;
+    setup
+        .envoy
+        .wait_stat("http.outbound_http.downstream_rq_completed", 1)
+        .await;
     // Twice the default of Envoy's delayed close.
-    let closed = setup.envoy.wait_stat("http.outbound_http.downstream_cx_active", 0);
+    let closed = setup
+        .envoy
+        .wait_stat("http.outbound_http.downstream_cx_active", 0);
     assert!(
-        tokio::time::timeout(Duration::from_secs(2), closed).await.is_err(),
+        tokio::time::timeout(Duration::from_secs(2), closed)
+            .await
+            .is_err(),
         "Envoy closed the connection"
     );
     assert_eq!(read_to_end(stream).await.matches('~').count(), SIZE);
@@ -58,11 +74,15 @@ async fn client_can_finish_its_upload_after_an_early_response() {
     let without_body = b"HTTP/1.1 413 Too Large\r\ncontent-length: 0\r\n\r\n";
     for response in [&with_body[..], without_body] {
         let setup = respond_with(response).await;
-        for framing in
-            [format!("content-length: {SIZE}\r\n"), format!("transfer-encoding: chunked\r\n\r\n{SIZE:x}")]
-        {
+        for framing in [
+            format!("content-length: {SIZE}\r\n"),
+            format!("transfer-encoding: chunked\r\n\r\n{SIZE:x}"),
+        ] {
             let mut stream = connect(&setup).await;
-            stream.write_all(format!("POST / HTTP/1.1\r\n{HOST}\r\n{framing}\r\n").as_bytes()).await.unwrap();
+            stream
+                .write_all(format!("POST / HTTP/1.1\r\n{HOST}\r\n{framing}\r\n").as_bytes())
+                .await
+                .unwrap();
             within_deadline(stream.peek(&mut [0])).await.unwrap();
             stream.write_all(&vec![0; SIZE]).await.unwrap();
             let mut status = [0; 12];
@@ -75,10 +95,26 @@ async fn client_can_finish_its_upload_after_an_early_response() {
 #[tokio::test]
 async fn complete_upload_is_not_delayed() {
     let backend = Backend::start("").await;
-    let setup = Setup::local("demo/web", service(AppProtocol::Http, [vec![backend.address()]])).await;
+    let setup = Setup::local(
+        "demo/web",
+        service(AppProtocol::Http, [vec![backend.address()]]),
+    )
+    .await;
     let mut stream = connect(&setup).await;
-    let head = format!("POST /size HTTP/1.1\r\n{HOST}\r\nconnection: close\r\ncontent-length: 50000\r\n\r\n");
-    stream.write_all(&[head.as_bytes(), &[0; 50_000]].concat()).await.unwrap();
+    let head = format!(
+        "POST /size HTTP/1.1\r\n{HOST}\r\nconnection: close\r\ncontent-length: 50000\r\n\r\n"
+    );
+    stream
+        .write_all(&[head.as_bytes(), &[0; 50_000]].concat())
+        .await
+        .unwrap();
     assert!(read_to_end(stream).await.ends_with("50000"));
-    assert_eq!(setup.envoy.stat("cluster.linger_timer.upstream_cx_total").await.unwrap_or(0), 0);
+    assert_eq!(
+        setup
+            .envoy
+            .stat("cluster.linger_timer.upstream_cx_total")
+            .await
+            .unwrap_or(0),
+        0
+    );
 }

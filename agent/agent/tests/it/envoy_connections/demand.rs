@@ -21,16 +21,42 @@ async fn attempts_without_retries_are_the_calls_of_the_clients() {
         (AppProtocol::Http, raw_server(UNREACHED).await),
         (AppProtocol::Tcp, closed_address().await),
     ] {
-        let setup = Setup::local("demo/echo", service(app, [vec![failing, backend.address()]])).await;
-        let port = if app == AppProtocol::Tcp { 80 } else { setup.proxy.port() };
+        let setup = Setup::local(
+            "demo/echo",
+            service(app, [vec![failing, backend.address()]]),
+        )
+        .await;
+        let port = if app == AppProtocol::Tcp {
+            80
+        } else {
+            setup.proxy.port()
+        };
         for _ in 0..10 {
             let to = SocketAddr::new(setup.proxy.ip(), port);
-            assert_eq!(http_get(to, "echo.demo.svc.clusterset.local", "/version").await.unwrap().0, 200);
+            assert_eq!(
+                http_get(to, "echo.demo.svc.clusterset.local", "/version")
+                    .await
+                    .unwrap()
+                    .0,
+                200
+            );
         }
         let stats = setup.envoy.stats("echo_80.upstream_").await;
-        let value = |name: &str| stats.get(&format!("cluster.demo/echo_80.{name}")).copied().unwrap_or(0);
-        assert!(value("upstream_rq_retry") + value("upstream_rq_pending_failure_eject") > 0, "{app:?}");
-        assert_eq!(offered::calls(|name| value(name).try_into().unwrap()), 10, "{app:?}: {stats:?}");
+        let value = |name: &str| {
+            stats
+                .get(&format!("cluster.demo/echo_80.{name}"))
+                .copied()
+                .unwrap_or(0)
+        };
+        assert!(
+            value("upstream_rq_retry") + value("upstream_rq_pending_failure_eject") > 0,
+            "{app:?}"
+        );
+        assert_eq!(
+            offered::calls(|name| value(name).try_into().unwrap()),
+            10,
+            "{app:?}: {stats:?}"
+        );
     }
 }
 
@@ -44,8 +70,13 @@ async fn requests_without_a_response_count_as_demand() {
     let mut clients = Vec::new();
     for _ in 0..20 {
         let mut client = TcpStream::connect(setup.proxy).await.unwrap();
-        client.write_all(b"GET / HTTP/1.1\r\nhost: echo.demo.svc.clusterset.local\r\n\r\n").await.unwrap();
+        client
+            .write_all(b"GET / HTTP/1.1\r\nhost: echo.demo.svc.clusterset.local\r\n\r\n")
+            .await
+            .unwrap();
         clients.push(client);
     }
-    eventually(DEADLINE, async || meter.sample()[&id].millis() > 0).await.unwrap();
+    eventually(DEADLINE, async || meter.sample()[&id].millis() > 0)
+        .await
+        .unwrap();
 }

@@ -37,8 +37,11 @@ async fn apply(
         });
         let mut awaited = vec![marker.version.to_string()];
         let listed = ResourceType::ALL.map(|kind| {
-            let mut all: ByName =
-                snapshot.resources(kind).iter().map(|(name, it)| (name.clone(), it.clone())).collect();
+            let mut all: ByName = snapshot
+                .resources(kind)
+                .iter()
+                .map(|(name, it)| (name.clone(), it.clone()))
+                .collect();
             match kind {
                 ResourceType::Cluster => all.extend([("marker".to_owned(), marker.clone())]),
                 ResourceType::Secret => all.extend(certificates.clone()),
@@ -48,7 +51,9 @@ async fn apply(
             (kind, Resources::shared(all.into()))
         });
         stream.set(Snapshot::new(listed));
-        while !stream.session.is_accepted() || awaited.iter().any(|version| !stream.sent.contains(version)) {
+        while !stream.session.is_accepted()
+            || awaited.iter().any(|version| !stream.sent.contains(version))
+        {
             if let Some(Acknowledgement::Nack { error, .. }) = stream.step().await {
                 return Err(error);
             }
@@ -76,13 +81,19 @@ fn assert_accepted(cases: Vec<(String, Vec<Value>)>) {
     in_network_namespace(async move {
         let (ca, web_ca) = (Ca::new("east"), WebCa::new());
         let certificates = secret::certificates(&ca.identity("spiffe://east.lab/ns/demo/sa/web"));
-        let certificates =
-            certificates.iter().map(|secret| (secret.name.clone(), Resource::new(secret))).collect();
+        let certificates = certificates
+            .iter()
+            .map(|secret| (secret.name.clone(), Resource::new(secret)))
+            .collect();
         let mut all = Vec::new();
         for (case, resources) in cases {
             let mut resources = with_certificates(resources, &web_ca);
             // The files of a DestinationRule do not exist here.
-            resources.retain(|resource| resource.pointer("/spec/trafficPolicy/tls/privateKey").is_none());
+            resources.retain(|resource| {
+                resource
+                    .pointer("/spec/trafficPolicy/tls/privateKey")
+                    .is_none()
+            });
             for semantics in [Semantics::Isthmus, Semantics::Istio] {
                 let mut agent = Agent::new(&resources, semantics);
                 agent.authorities = ca.bundle().authorities;
@@ -91,15 +102,20 @@ fn assert_accepted(cases: Vec<(String, Vec<Value>)>) {
         }
         let mut errors = BTreeMap::new();
         for (proxy, node) in nodes() {
-            let (mut stream, mut seen) = (AdsStream::start(Snapshot::default()).await, BTreeSet::new());
+            let (mut stream, mut seen) =
+                (AdsStream::start(Snapshot::default()).await, BTreeSet::new());
             for (case, semantics, results) in all.iter() {
                 let snapshot = encode_fresh(results, proxy, &node);
-                let is_new = seen.insert(ResourceType::ALL.map(|kind| snapshot.resources(kind).version()));
+                let is_new =
+                    seen.insert(ResourceType::ALL.map(|kind| snapshot.resources(kind).version()));
                 if is_new
                     && !errors.contains_key(case)
                     && let Err(error) = apply(&mut stream, &snapshot, &certificates).await
                 {
-                    errors.insert(case, format!("{proxy} with {semantics:?} in {case}: {error}"));
+                    errors.insert(
+                        case,
+                        format!("{proxy} with {semantics:?} in {case}: {error}"),
+                    );
                     stream.envoy.stop().await;
                     stream = AdsStream::start(Snapshot::default()).await;
                 }
@@ -109,14 +125,22 @@ fn assert_accepted(cases: Vec<(String, Vec<Value>)>) {
             }
             stream.envoy.stop().await;
         }
-        assert!(errors.is_empty(), "{}", Vec::from_iter(errors.into_values()).join("\n\n"));
+        assert!(
+            errors.is_empty(),
+            "{}",
+            Vec::from_iter(errors.into_values()).join("\n\n")
+        );
     });
 }
 
 #[test]
 fn envoy_accepts_the_resources_of_all_cases() {
     assert_accepted(
-        CASES.keys().map(|case| (case.clone(), resources(case))).chain(generated::cases()).collect(),
+        CASES
+            .keys()
+            .map(|case| (case.clone(), resources(case)))
+            .chain(generated::cases())
+            .collect(),
     );
 }
 
@@ -140,14 +164,22 @@ fn envoy_accepts_the_trust_bundle_whatever_a_cluster_publishes() {
                 agent.authorities.push(CaCertificate(der));
             }
         }
-        let (proxy, node) = nodes().into_iter().find(|(proxy, _)| *proxy == "sidecar").unwrap();
+        let (proxy, node) = nodes()
+            .into_iter()
+            .find(|(proxy, _)| *proxy == "sidecar")
+            .unwrap();
         let snapshot = encode_fresh(&agent.apply(&resources), proxy, &node);
         let certificates = secret::certificates(&ca.identity("spiffe://east.lab/ns/demo/sa/web"));
-        let certificates = certificates.iter().map(|it| (it.name.clone(), Resource::new(it))).collect();
+        let certificates = certificates
+            .iter()
+            .map(|it| (it.name.clone(), Resource::new(it)))
+            .collect();
         let mut stream = AdsStream::start(Snapshot::default()).await;
         assert_eq!(apply(&mut stream, &snapshot, &certificates).await, Ok(()));
         let bundle = snapshot.resources(ResourceType::Secret).get("ALL").unwrap();
-        assert!(stream.sent.contains(&bundle.version.to_string()) && bundle.body.value.len() > 100_000);
+        assert!(
+            stream.sent.contains(&bundle.version.to_string()) && bundle.body.value.len() > 100_000
+        );
     });
 }
 
@@ -157,12 +189,23 @@ fn envoy_is_not_ready_while_it_rejects_its_route_configuration() {
     in_network_namespace(async {
         let resources = resources("ingress/base");
         let results = Agent::new(&resources, Semantics::Isthmus).apply(&resources);
-        let (proxy, node) = nodes().into_iter().find(|(proxy, _)| *proxy == "ingress").unwrap();
+        let (proxy, node) = nodes()
+            .into_iter()
+            .find(|(proxy, _)| *proxy == "ingress")
+            .unwrap();
         let snapshot = encode_fresh(&results, proxy, &node);
         let with_domains = |domains: &[&str]| {
-            let (name, _) = snapshot.resources(ResourceType::Route).iter().next().unwrap();
+            let (name, _) = snapshot
+                .resources(ResourceType::Route)
+                .iter()
+                .next()
+                .unwrap();
             let domains = domains.iter().map(ToString::to_string).collect();
-            let virtual_hosts = vec![VirtualHost { name: "host".into(), domains, ..VirtualHost::default() }];
+            let virtual_hosts = vec![VirtualHost {
+                name: "host".into(),
+                domains,
+                ..VirtualHost::default()
+            }];
             let routes = Resource::new(&RouteConfiguration {
                 name: name.clone(),
                 virtual_hosts,
@@ -170,15 +213,16 @@ fn envoy_is_not_ready_while_it_rejects_its_route_configuration() {
             });
             let others = [ResourceType::Listener, ResourceType::Extension]
                 .map(|kind| (kind, snapshot.resources(kind).clone()));
-            Snapshot::new(
-                others
-                    .into_iter()
-                    .chain([(ResourceType::Route, Resources::shared([(name.clone(), routes)].into()))]),
-            )
+            Snapshot::new(others.into_iter().chain([(
+                ResourceType::Route,
+                Resources::shared([(name.clone(), routes)].into()),
+            )]))
         };
         let mut stream = AdsStream::<Containment>::start(with_domains(&["twice", "twice"])).await;
         let mut answered = BTreeSet::new();
-        while !(answered.contains(&ResourceType::Route) && answered.contains(&ResourceType::Extension)) {
+        while !(answered.contains(&ResourceType::Route)
+            && answered.contains(&ResourceType::Extension))
+        {
             answered.extend(stream.step().await.map(|reaction| reaction.kind()));
         }
         assert_eq!(stream.session.rejections().len(), 1);

@@ -19,7 +19,8 @@ use federation_model::bundle::CaCertificate;
 use federation_model::capacity::ClientLoad;
 use federation_model::testing::{self, parse};
 use federation_model::{
-    Bundle, Cluster, FailoverInputs, FederationView, IpFamily, Rate, Revision, Revoked, SpiffeId, VipRanges,
+    Bundle, Cluster, FailoverInputs, FederationView, IpFamily, Rate, Revision, Revoked, SpiffeId,
+    VipRanges,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -44,8 +45,12 @@ struct Settings {
 
 impl Settings {
     fn find(resources: &[Value]) -> Self {
-        let found = resources.iter().rfind(|resource| resource["kind"] == "Settings");
-        found.map(|settings| Self::deserialize(settings).unwrap()).unwrap_or_default()
+        let found = resources
+            .iter()
+            .rfind(|resource| resource["kind"] == "Settings");
+        found
+            .map(|settings| Self::deserialize(settings).unwrap())
+            .unwrap_or_default()
     }
 }
 
@@ -66,8 +71,18 @@ pub(super) struct Results {
 
 impl Agent {
     pub(super) fn new(resources: &[Value], semantics: Semantics) -> Self {
-        let Settings { outbound, cluster_local_failover, authorizer, .. } = Settings::find(resources);
-        let mut settings = MeshSettings { semantics, outbound, cluster_local_failover, ..settings() };
+        let Settings {
+            outbound,
+            cluster_local_failover,
+            authorizer,
+            ..
+        } = Settings::find(resources);
+        let mut settings = MeshSettings {
+            semantics,
+            outbound,
+            cluster_local_failover,
+            ..settings()
+        };
         settings.envoy_filter_namespaces.insert("demo".to_owned());
         Arc::make_mut(&mut settings.telemetry)
             .by_name
@@ -78,7 +93,12 @@ impl Agent {
             settings.authorizers = Arc::new([("authorizer".to_owned(), authorizer)].into());
         }
         let translator = Translator::new(settings.clone());
-        Self { settings, authorities: Vec::new(), planner: ImportPlanner::default(), translator }
+        Self {
+            settings,
+            authorities: Vec::new(),
+            planner: ImportPlanner::default(),
+            translator,
+        }
     }
 
     pub(super) fn apply(&mut self, resources: &[Value]) -> Results {
@@ -107,14 +127,27 @@ impl Agent {
             pod_access: Default::default(),
             paths: agent_imports::LocalPaths::default(),
         };
-        let inputs =
-            FailoverInputs { policies: effective_policies(&east.objects.policies), ..Default::default() };
-        let load = ClientLoad { demand: Rate::per_second(settings.demand), ..ClientLoad::default() };
+        let inputs = FailoverInputs {
+            policies: effective_policies(&east.objects.policies),
+            ..Default::default()
+        };
+        let load = ClientLoad {
+            demand: Rate::per_second(settings.demand),
+            ..ClientLoad::default()
+        };
         let loads = Arc::new([(parse("demo/web"), load)].into());
-        let failover = FailoverContext { inputs: inputs.into(), loads, ..FailoverContext::default() };
+        let failover = FailoverContext {
+            inputs: inputs.into(),
+            loads,
+            ..FailoverContext::default()
+        };
         let desired = self.planner.plan(&view, &exports, &config, &failover);
         let translation = east.translate(&mut self.translator, desired.clusterset.clone());
-        Results { exports, desired, translation }
+        Results {
+            exports,
+            desired,
+            translation,
+        }
     }
 
     fn exports(&mut self, cluster: &str, resources: &Resources) -> LocalView {
@@ -131,19 +164,34 @@ impl Agent {
             mesh: Some(&resources.mesh.clone().into()),
             shared_policies: &resources.shared_policies,
         };
-        self.translator.complete_exports(&mut local, &mut EndpointLister::default(), input);
+        self.translator
+            .complete_exports(&mut local, &mut EndpointLister::default(), input);
         local
     }
 
     fn empty_federation(&self, settings: &Settings) -> FederationView {
-        let mut view = FederationView { revision: Revision(1), ..FederationView::default() };
-        for (name, region, gateway) in
-            [("east", "europe", "192.0.2.1:15443"), ("west", "america", "192.0.2.2:15443")]
-        {
+        let mut view = FederationView {
+            revision: Revision(1),
+            ..FederationView::default()
+        };
+        for (name, region, gateway) in [
+            ("east", "europe", "192.0.2.1:15443"),
+            ("west", "america", "192.0.2.2:15443"),
+        ] {
             let (region, gateways) = (Some(parse(region)), vec![testing::gateway(gateway)]);
-            view.clusters.insert(parse(name), Cluster { region, gateways, ..testing::cluster(name) });
+            view.clusters.insert(
+                parse(name),
+                Cluster {
+                    region,
+                    gateways,
+                    ..testing::cluster(name)
+                },
+            );
             let mut bundle = Bundle::new(trust_domain(name), self.authorities.clone(), 1, 60);
-            let revoked = settings.revoked.iter().filter(|id| *id.trust_domain() == trust_domain(name));
+            let revoked = settings
+                .revoked
+                .iter()
+                .filter(|id| *id.trust_domain() == trust_domain(name));
             bundle.revoked = revoked.cloned().map(Revoked::Identity).collect();
             view.bundles.insert(trust_domain(name), bundle);
         }
@@ -153,8 +201,13 @@ impl Agent {
 
 /// Adds exports to the federation. `demo/web` comes first, so that it has the same VIP in all cases.
 fn accept(view: &mut FederationView, exports: &LocalView, settings: &Settings) {
-    for id in [&parse("demo/web")].into_iter().chain(exports.exports.keys()) {
-        let next = VipRanges::DEFAULT.nth(view.vips.len().try_into().unwrap()).unwrap();
+    for id in [&parse("demo/web")]
+        .into_iter()
+        .chain(exports.exports.keys())
+    {
+        let next = VipRanges::DEFAULT
+            .nth(view.vips.len().try_into().unwrap())
+            .unwrap();
         view.vips.get_or_insert_with(id, || next);
     }
     for (id, own) in &exports.exports {
@@ -175,20 +228,30 @@ pub(super) fn decode(resources: &[Value], cluster: &str) -> Resources {
         resource["kind"] != "Settings" && named.unwrap_or_else(|| "east".into()) == cluster
     });
     let mut all = Resources::decode(&resources);
-    all.objects.namespaces.extend(["demo", "shop", "team"].map(parse));
-    all.mesh.zones = ["a", "b"].map(|node| (node.into(), Arc::new(parse(&format!("zone-{node}"))))).into();
+    all.objects
+        .namespaces
+        .extend(["demo", "shop", "team"].map(parse));
+    all.mesh.zones = ["a", "b"]
+        .map(|node| (node.into(), Arc::new(parse(&format!("zone-{node}")))))
+        .into();
     let without_sidecar = all.mesh.pods.extract_if(.., |_, pod| {
         pod.labels.contains_key(MODE_LABEL) || pod.service_account == "isthmus-node"
     });
     for (key, mut pod) in without_sidecar {
-        let network =
-            PodNetwork { uid: key.name.to_string(), condition: Some(true), ..PodNetwork::default() };
+        let network = PodNetwork {
+            uid: key.name.to_string(),
+            condition: Some(true),
+            ..PodNetwork::default()
+        };
         Arc::make_mut(&mut pod).network = Some(network.into());
         all.mesh.pods_without_sidecar.insert(key, pod);
     }
     let (grants, root) = (all.objects.reference_grants.clone(), settings().root);
     let filter = EndpointFilter::new(&all.mesh, [], &grants, &root);
-    (all.objects, all.mesh) = (filter.filter_slices(&all.objects).into_owned(), filter.filter_services());
+    (all.objects, all.mesh) = (
+        filter.filter_slices(&all.objects).into_owned(),
+        filter.filter_services(),
+    );
     let ambient = AmbientSettings {
         system: parse("isthmus-system"),
         nodes: parse("kube-system"),

@@ -19,8 +19,14 @@ const HOSTS: [&str; 6] = [
     "198.51.100.1",
     "web.demo.svc.clusterset.local",
 ];
-const ADDRESSES: [&str; 6] =
-    ["198.51.100.1", "198.51.100.2", "2001:db8::1", "10.96.0.1", "10.1.0.1", "198.51.100.0/24"];
+const ADDRESSES: [&str; 6] = [
+    "198.51.100.1",
+    "198.51.100.2",
+    "2001:db8::1",
+    "10.96.0.1",
+    "10.1.0.1",
+    "198.51.100.0/24",
+];
 /// Parts of regular expressions, most of which Rust and RE2 treat differently.
 const SYNTAX: &str = r"a . / | ( ) (?: (?i) (?x) (?u) (?R) (?-s: (?P<n> (?<a.b> * + ? *? {2} {40} {1000} {1001} {3,} {0,1024} [a-z] [^/] [[:alpha:]]
     [a&&b] [a--b] [a[b]] [\d-z] [\pL] [\u0041] \d \W \b \z \/ \x41 \x{100} \u0041 \U00000041 \pL \pl \p{Greek} \p{greek} \p{Letter} \p{sc=Greek} \P{Lu} ^ $ é";
@@ -32,14 +38,18 @@ pub(super) fn cases() -> Vec<(String, Vec<Value>)> {
     let generate = |index| {
         let (entries, patterns) = case.new_tree(&mut runner).unwrap().current();
         let entries = accepted::<ServiceEntry>("ServiceEntry", entries);
-        let routes = accepted::<VirtualService>("VirtualService", patterns.iter().map(route).collect());
+        let routes =
+            accepted::<VirtualService>("VirtualService", patterns.iter().map(route).collect());
         assert!(
             !entries.is_empty() && routes.len() > 20,
             "{} entries, {} routes",
             entries.len(),
             routes.len()
         );
-        (format!("generated {index}"), [super::resources("base"), entries, routes].concat())
+        (
+            format!("generated {index}"),
+            [super::resources("base"), entries, routes].concat(),
+        )
     };
     (0..CASES).map(generate).collect()
 }
@@ -50,7 +60,9 @@ fn accepted<K: agent_objects::Kind>(kind: &str, specs: Vec<Value>) -> Vec<Value>
         let metadata = json!({"name": format!("r{index}"), "namespace": namespace});
         json!({"apiVersion": "networking.istio.io/v1", "kind": kind, "metadata": metadata, "spec": spec})
     });
-    resources.filter(|resource| decode::<K>(&Document::from_value(resource).unwrap()).is_ok()).collect()
+    resources
+        .filter(|resource| decode::<K>(&Document::from_value(resource).unwrap()).is_ok())
+        .collect()
 }
 
 fn service_entry() -> impl Strategy<Value = Value> {
@@ -67,9 +79,10 @@ fn service_entry() -> impl Strategy<Value = Value> {
 }
 
 fn pattern() -> impl Strategy<Value = String> {
-    let parts =
-        vec(select(SYNTAX.split_whitespace().collect::<Vec<_>>()), 1..4).prop_map(|parts| parts.concat());
-    let group = (parts.clone(), parts.clone()).prop_map(|(inner, after)| format!("({inner}){after}"));
+    let parts = vec(select(SYNTAX.split_whitespace().collect::<Vec<_>>()), 1..4)
+        .prop_map(|parts| parts.concat());
+    let group =
+        (parts.clone(), parts.clone()).prop_map(|(inner, after)| format!("({inner}){after}"));
     prop_oneof![parts, group]
 }
 

@@ -41,7 +41,12 @@ fn changes(snapshots: [&Snapshot; 2], kind: ResourceType) -> BTreeSet<&String> {
             .map(|(name, resource)| (name, (resource, resources.lists(name))))
             .collect::<BTreeMap<_, _>>()
     });
-    before.keys().chain(after.keys()).copied().filter(|name| before.get(name) != after.get(name)).collect()
+    before
+        .keys()
+        .chain(after.keys())
+        .copied()
+        .filter(|name| before.get(name) != after.get(name))
+        .collect()
 }
 
 /// Each step adds or removes one resource of some cases.
@@ -55,20 +60,34 @@ fn check_steps(semantics: Semantics, cases: &[&String], steps: &[Index]) {
     let (mut agent, mut last) = (Pipeline::new(semantics), <[Snapshot; 7]>::default());
     for step in steps {
         step.get_mut(&mut all).1 ^= true;
-        let resources: Vec<_> =
-            all.iter().filter(|(_, exists)| *exists).map(|(resource, _)| resource.clone()).collect();
+        let resources: Vec<_> = all
+            .iter()
+            .filter(|(_, exists)| *exists)
+            .map(|(resource, _)| resource.clone())
+            .collect();
         let (results, snapshots) = agent.apply(&resources);
         let (fresh_results, fresh) = Pipeline::new(semantics).apply(&resources);
         assert_eq!(results, fresh_results);
         for ((snapshot, fresh), last) in snapshots.iter().zip(&fresh).zip(&last) {
             for kind in ResourceType::ALL {
-                assert_eq!(changes([snapshot, fresh], kind), BTreeSet::new(), "{kind:?}");
+                assert_eq!(
+                    changes([snapshot, fresh], kind),
+                    BTreeSet::new(),
+                    "{kind:?}"
+                );
                 // A stream sends only what the version and the list of changes announce.
-                let (now, before, changed) =
-                    (snapshot.resources(kind), last.resources(kind), changes([snapshot, last], kind));
-                assert!(changed.is_empty() || now.version() != before.version(), "{changed:?}");
+                let (now, before, changed) = (
+                    snapshot.resources(kind),
+                    last.resources(kind),
+                    changes([snapshot, last], kind),
+                );
                 assert!(
-                    now.changed_since(before).is_none_or(|listed| changed.is_subset(&listed.collect())),
+                    changed.is_empty() || now.version() != before.version(),
+                    "{changed:?}"
+                );
+                assert!(
+                    now.changed_since(before)
+                        .is_none_or(|listed| changed.is_subset(&listed.collect())),
                     "{changed:?}"
                 );
             }
@@ -95,8 +114,20 @@ proptest! {
 fn change_affects_one_type_of_resource() {
     let weight = "/spec/rules/0/backendRefs/0/weight";
     for (case, kind, field, value, expected) in [
-        ("ingress/streams", "TCPRoute", weight, json!(9), &[ResourceType::Extension][..]),
-        ("ingress/https", "Secret", "/stringData/tls.key", json!("new"), &[ResourceType::Secret]),
+        (
+            "ingress/streams",
+            "TCPRoute",
+            weight,
+            json!(9),
+            &[ResourceType::Extension][..],
+        ),
+        (
+            "ingress/https",
+            "Secret",
+            "/stringData/tls.key",
+            json!("new"),
+            &[ResourceType::Secret],
+        ),
         (
             "ingress/udp",
             "EndpointSlice",
@@ -136,9 +167,16 @@ fn change_affects_one_type_of_resource() {
             .unwrap() = value;
         let (_, after) = agent.apply(&resources);
         let is_changed = |kind: &ResourceType| {
-            before.iter().zip(&after).any(|pair| !changes(pair.into(), *kind).is_empty())
+            before
+                .iter()
+                .zip(&after)
+                .any(|pair| !changes(pair.into(), *kind).is_empty())
         };
-        assert_eq!(Vec::from_iter(ResourceType::ALL.into_iter().filter(is_changed)), expected, "{case}");
+        assert_eq!(
+            Vec::from_iter(ResourceType::ALL.into_iter().filter(is_changed)),
+            expected,
+            "{case}"
+        );
     }
 }
 
@@ -146,21 +184,34 @@ fn change_affects_one_type_of_resource() {
 #[test]
 fn sidecar_keeps_its_listeners_when_its_pod_leaves_a_service() {
     let mut resources = resources("sidecar/undeclared_protocol");
-    for service in resources.iter_mut().filter(|resource| resource["spec"]["clusterIP"] == "10.96.0.4") {
+    for service in resources
+        .iter_mut()
+        .filter(|resource| resource["spec"]["clusterIP"] == "10.96.0.4")
+    {
         service["spec"]["ports"] = json!([{"port": 80}]);
     }
     let is_service = |resource: &Value| resource["kind"] == "Service";
-    let (_, node) = nodes().into_iter().find(|(proxy, _)| *proxy == "sidecar").unwrap();
+    let (_, node) = nodes()
+        .into_iter()
+        .find(|(proxy, _)| *proxy == "sidecar")
+        .unwrap();
     let Pipeline(mut agent, mut encoder) = Pipeline::new(Semantics::Isthmus);
     let mut envoy = encoder.connect(node);
     let mut has_late_chains = |resources: &[Value]| {
         let snapshot = encoder.encode(&agent.apply(resources).translation.ir, &mut envoy);
         let listeners = snapshot.resources(ResourceType::Listener);
-        let inbound = String::from_utf8_lossy(&listeners.get("inbound").unwrap().body.value).into_owned();
-        [inbound.contains("mtls_late"), listeners.get("late_detection").is_some()]
+        let inbound =
+            String::from_utf8_lossy(&listeners.get("inbound").unwrap().body.value).into_owned();
+        [
+            inbound.contains("mtls_late"),
+            listeners.get("late_detection").is_some(),
+        ]
     };
-    let without_service: Vec<_> =
-        resources.iter().filter(|resource| !is_service(resource)).cloned().collect();
+    let without_service: Vec<_> = resources
+        .iter()
+        .filter(|resource| !is_service(resource))
+        .cloned()
+        .collect();
     assert_eq!(has_late_chains(&without_service), [false; 2]);
     assert_eq!(has_late_chains(&resources), [true; 2]);
     assert_eq!(has_late_chains(&without_service), [true; 2]);

@@ -108,29 +108,57 @@ const NUMBERS: [i64; 16] = [
 ];
 
 pub(super) fn cases() -> Vec<(String, Vec<Value>)> {
-    let rich = parse(&std::fs::read_to_string(format!("{DIRECTORY}/../it/golden/mutated.yaml")).unwrap());
-    let kinds: BTreeSet<_> =
-        CASES.values().flatten().chain(&rich).filter_map(kind_of).map(|kind| &kind.resource).collect();
+    let rich =
+        parse(&std::fs::read_to_string(format!("{DIRECTORY}/../it/golden/mutated.yaml")).unwrap());
+    let kinds: BTreeSet<_> = CASES
+        .values()
+        .flatten()
+        .chain(&rich)
+        .filter_map(kind_of)
+        .map(|kind| &kind.resource)
+        .collect();
     let all = TABLE_KINDS.iter().map(|table| &table.kind.resource);
-    let missing =
-        Vec::from_iter(all.filter(|kind| !kinds.contains(kind) && !OTHER_KINDS.contains(&kind.kind)));
-    assert!(missing.is_empty(), "add these kinds to mutated.yaml: {missing:?}");
-    assert_eq!(rich.iter().find(|resource| kind_of(resource).is_some() && !is_valid(resource)), None);
+    let missing = Vec::from_iter(
+        all.filter(|kind| !kinds.contains(kind) && !OTHER_KINDS.contains(&kind.kind)),
+    );
+    assert!(
+        missing.is_empty(),
+        "add these kinds to mutated.yaml: {missing:?}"
+    );
+    assert_eq!(
+        rich.iter()
+            .find(|resource| kind_of(resource).is_some() && !is_valid(resource)),
+        None
+    );
 
     let mut cases = Vec::new();
     for seed in seeds() {
         let mut random = StdRng::seed_from_u64(seed);
-        let files = CASES.iter().map(|(case, own)| (case.as_str(), resources(case), own));
+        let files = CASES
+            .iter()
+            .map(|(case, own)| (case.as_str(), resources(case), own));
         let for_rich = std::iter::repeat_n(
-            ("mutated.yaml", [resources("base"), rich.clone()].concat(), &rich),
+            (
+                "mutated.yaml",
+                [resources("base"), rich.clone()].concat(),
+                &rich,
+            ),
             RICH_CASES,
         );
         for (case, mut resources, own) in files.chain(for_rich) {
-            let own =
-                resources.iter_mut().rev().take(own.len()).filter(|resource| kind_of(resource).is_some());
-            let changes: Vec<String> = own.flat_map(|resource| mutate(resource, &mut random)).collect();
+            let own = resources
+                .iter_mut()
+                .rev()
+                .take(own.len())
+                .filter(|resource| kind_of(resource).is_some());
+            let changes: Vec<String> = own
+                .flat_map(|resource| mutate(resource, &mut random))
+                .collect();
             if !changes.is_empty() {
-                cases.push((format!("{case} with seed {seed} ({})", changes.join("; ")), resources));
+                cases.push((
+                    format!("{case} with seed {seed} ({})", changes.join("; ")),
+                    resources,
+                ));
             }
         }
     }
@@ -139,22 +167,28 @@ pub(super) fn cases() -> Vec<(String, Vec<Value>)> {
 
 fn seeds() -> Range<u64> {
     let text = std::env::var("ISTHMUS_SEEDS").unwrap_or_else(|_| "0..3".to_owned());
-    let (first, end) = text.split_once("..").expect("ISTHMUS_SEEDS is a range such as 0..50");
+    let (first, end) = text
+        .split_once("..")
+        .expect("ISTHMUS_SEEDS is a range such as 0..50");
     first.parse().unwrap()..end.parse().unwrap()
 }
 
 /// The kind of a resource that can be changed.
 fn kind_of(resource: &Value) -> Option<&'static AnyKind> {
     let version = resource["apiVersion"].as_str();
-    let mut kinds =
-        TABLE_KINDS.iter().map(|table| &table.kind).filter(|kind| !OTHER_KINDS.contains(&kind.resource.kind));
+    let mut kinds = TABLE_KINDS
+        .iter()
+        .map(|table| &table.kind)
+        .filter(|kind| !OTHER_KINDS.contains(&kind.resource.kind));
     kinds.find(|kind| {
-        resource["kind"] == kind.resource.kind && version.is_none_or(|it| it.starts_with(kind.resource.group))
+        resource["kind"] == kind.resource.kind
+            && version.is_none_or(|it| it.starts_with(kind.resource.group))
     })
 }
 
 fn is_valid(resource: &Value) -> bool {
-    kind_of(resource).is_some_and(|kind| (kind.decode)(&Document::from_value(resource).unwrap()).is_ok())
+    kind_of(resource)
+        .is_some_and(|kind| (kind.decode)(&Document::from_value(resource).unwrap()).is_ok())
 }
 
 /// Returns the changes that it has made.
@@ -163,13 +197,18 @@ fn mutate(resource: &mut Value, random: &mut StdRng) -> Vec<String> {
     for _ in 0..random.random_range(1..=ATTEMPTS) {
         let mut pointers = Vec::new();
         list_fields(&resource["spec"], "/spec", &mut pointers);
-        let Some(pointer) = pointers.choose(random) else { break };
+        let Some(pointer) = pointers.choose(random) else {
+            break;
+        };
         let mut changed = resource.clone();
         let field = changed.pointer_mut(pointer).unwrap();
         change(field, random);
         let text: String = field.to_string().chars().take(60).collect();
         if changed != *resource && is_valid(&changed) {
-            changes.push(format!("{} {pointer} = {text}", resource["metadata"]["name"]));
+            changes.push(format!(
+                "{} {pointer} = {text}",
+                resource["metadata"]["name"]
+            ));
             *resource = changed;
         }
     }
@@ -178,13 +217,21 @@ fn mutate(resource: &mut Value, random: &mut StdRng) -> Vec<String> {
 
 fn list_fields(value: &Value, pointer: &str, all: &mut Vec<String>) {
     let children: Vec<(String, &Value)> = match value {
-        Value::Object(fields) => {
-            fields.iter().map(|(name, it)| (name.replace('~', "~0").replace('/', "~1"), it)).collect()
-        }
-        Value::Array(items) => items.iter().enumerate().map(|(index, it)| (index.to_string(), it)).collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(name, it)| (name.replace('~', "~0").replace('/', "~1"), it))
+            .collect(),
+        Value::Array(items) => items
+            .iter()
+            .enumerate()
+            .map(|(index, it)| (index.to_string(), it))
+            .collect(),
         _ => Vec::new(),
     };
-    for (name, child) in children.into_iter().filter(|(name, _)| !KEPT.contains(&name.as_str())) {
+    for (name, child) in children
+        .into_iter()
+        .filter(|(name, _)| !KEPT.contains(&name.as_str()))
+    {
         all.push(format!("{pointer}/{name}"));
         list_fields(child, &format!("{pointer}/{name}"), all);
     }
@@ -195,7 +242,9 @@ fn change(value: &mut Value, random: &mut StdRng) {
     match value {
         Value::String(old) => match random.random_range(0..10) {
             0 => *old = old.to_uppercase(),
-            1 => *old = old.repeat(*[2, 300, 20_000].choose(random).unwrap() / old.len().clamp(1, 2)),
+            1 => {
+                *old = old.repeat(*[2, 300, 20_000].choose(random).unwrap() / old.len().clamp(1, 2))
+            }
             2 | 3 => old.push_str(text),
             _ => *old = text.to_owned(),
         },
@@ -206,7 +255,10 @@ fn change(value: &mut Value, random: &mut StdRng) {
             _ => items.clear(),
         },
         Value::Object(fields) => {
-            let name = Vec::from_iter(fields.keys().cloned()).choose(random).cloned().unwrap_or_default();
+            let name = Vec::from_iter(fields.keys().cloned())
+                .choose(random)
+                .cloned()
+                .unwrap_or_default();
             let removed = fields.remove(&name);
             // The keys of some maps are names of headers.
             if random.random_bool(0.5) {

@@ -26,18 +26,41 @@ type Output = (String, Value);
 /// One Envoy of each kind. Only `client` has telemetry, and `imports` is outside of the mesh.
 pub(super) fn nodes() -> [(&'static str, NodeInfo); 7] {
     let node = |pod: &str, account, mut meta: Value| {
-        (meta["namespace"], meta["service_account"]) = (json!(pod.split('/').next()), json!(account));
+        (meta["namespace"], meta["service_account"]) =
+            (json!(pod.split('/').next()), json!(account));
         let meta = serde_json::from_value(meta).unwrap();
-        NodeInfo { id: pod.to_owned(), version: None, has_telemetry: account == "cart", meta }
+        NodeInfo {
+            id: pod.to_owned(),
+            version: None,
+            has_telemetry: account == "cart",
+            meta,
+        }
     };
     let inbound = json!({"service": "web", "namespace": "demo", "port": 80, "listen": "127.0.0.1:8443", "backend": "127.0.0.1:80"});
-    let standalone = json!({"outbound": "127.0.0.1:15001", "inbound": [inbound], "labels": {"app": "web"}});
+    let standalone =
+        json!({"outbound": "127.0.0.1:15001", "inbound": [inbound], "labels": {"app": "web"}});
     let gateway = json!({"pod_ips": "10.1.0.9", "gateway": true});
     [
-        ("sidecar", node("demo/web-1", "web", json!({"pod_ips": "10.1.0.1"}))),
-        ("client", node("shop/cart", "cart", json!({"pod_ips": "10.1.0.5"}))),
-        ("ingress", node("demo/edge", "edge-isthmus", gateway.clone())),
-        ("istio-ingress", node("isthmus-system/edge", "istio-ingressgateway", gateway.clone())),
+        (
+            "sidecar",
+            node("demo/web-1", "web", json!({"pod_ips": "10.1.0.1"})),
+        ),
+        (
+            "client",
+            node("shop/cart", "cart", json!({"pod_ips": "10.1.0.5"})),
+        ),
+        (
+            "ingress",
+            node("demo/edge", "edge-isthmus", gateway.clone()),
+        ),
+        (
+            "istio-ingress",
+            node(
+                "isthmus-system/edge",
+                "istio-ingressgateway",
+                gateway.clone(),
+            ),
+        ),
         ("waypoint", node("demo/way", "way-isthmus", gateway)),
         ("standalone", node("demo/vm", "web", standalone.clone())),
         ("imports", node("demo/vm", "web", standalone)),
@@ -58,7 +81,10 @@ pub(super) fn encode(
     let mut snapshot = encoder.encode(&ir, &mut envoy);
     envoy.customize(&ir, &mut snapshot.clone());
     envoy.acknowledge_listeners(
-        &Acknowledgement::Ack { kind: ResourceType::Listener, version: String::new() },
+        &Acknowledgement::Ack {
+            kind: ResourceType::Listener,
+            version: String::new(),
+        },
         Some(true),
     );
     envoy.customize(&ir, &mut snapshot);
@@ -77,8 +103,11 @@ pub(super) async fn outputs(case: &str, semantics: Semantics) -> Outputs {
     let mut agent = Agent::new(&resources, semantics);
     let results = agent.apply(&resources);
     let translation = &results.translation;
-    let findings =
-        analysis::check(&decode(&resources, "east").objects, &Inventory::new(translation), &agent.settings);
+    let findings = analysis::check(
+        &decode(&resources, "east").objects,
+        &Inventory::new(translation),
+        &agent.settings,
+    );
     let findings = findings
         .into_iter()
         .map(|finding| format!("{:?}: {}", finding.severity, Problem::from(finding.clone())));
@@ -89,7 +118,12 @@ pub(super) async fn outputs(case: &str, semantics: Semantics) -> Outputs {
         statuses(translation),
         explain(translation).await,
     ];
-    others.into_iter().flatten().map(|(name, value)| (name, value.into())).chain(envoys(&results)).collect()
+    others
+        .into_iter()
+        .flatten()
+        .map(|(name, value)| (name, value.into()))
+        .chain(envoys(&results))
+        .collect()
 }
 
 /// Gateways that do not exist in a case have no listeners, and are left out.
@@ -97,12 +131,20 @@ fn envoys(results: &Results) -> Outputs {
     let mut outputs = Outputs::new();
     for (proxy, node) in nodes() {
         let snapshot = encode_fresh(results, proxy, &node);
-        if snapshot.resources(ResourceType::Listener).iter().next().is_none() {
+        if snapshot
+            .resources(ResourceType::Listener)
+            .iter()
+            .next()
+            .is_none()
+        {
             continue;
         }
         for kind in ResourceType::ALL {
             for (name, encoded) in snapshot.resources(kind).iter() {
-                outputs.insert(format!("{proxy} {} {name}", kind.short_name()), resource(encoded));
+                outputs.insert(
+                    format!("{proxy} {} {name}", kind.short_name()),
+                    resource(encoded),
+                );
             }
         }
     }
@@ -110,21 +152,41 @@ fn envoys(results: &Results) -> Outputs {
 }
 
 /// The exports, DNS records and the configuration of east-west gateways.
-fn clusterset(Results { exports, desired, .. }: &Results) -> Vec<Output> {
-    let mut outputs =
-        vec![("east-west gateway".to_owned(), json!(GatewayEncoder::default().encode(&desired.clusterset)))];
+fn clusterset(
+    Results {
+        exports, desired, ..
+    }: &Results,
+) -> Vec<Output> {
+    let mut outputs = vec![(
+        "east-west gateway".to_owned(),
+        json!(GatewayEncoder::default().encode(&desired.clusterset)),
+    )];
     outputs.extend(
-        exports.exports.iter().map(|(id, own)| (format!("published export {id}"), json!(own.export))),
+        exports
+            .exports
+            .iter()
+            .map(|(id, own)| (format!("published export {id}"), json!(own.export))),
     );
     outputs.extend(
-        exports.invalid.iter().map(|(id, error)| (format!("invalid export {id}"), json!(error.to_string()))),
+        exports
+            .invalid
+            .iter()
+            .map(|(id, error)| (format!("invalid export {id}"), json!(error.to_string()))),
     );
     outputs.extend(
-        exports.warnings.iter().map(|(id, warning)| (format!("export warning {id}"), json!(warning))),
+        exports
+            .warnings
+            .iter()
+            .map(|(id, warning)| (format!("export warning {id}"), json!(warning))),
     );
     for (id, service) in &desired.dns.services {
-        let ports = service.ports.iter().map(|port| json!([port.name, port.protocol, port.port]));
-        let addresses = format!("{:?}", service.kind).replace('"', "").replace(", ", ",");
+        let ports = service
+            .ports
+            .iter()
+            .map(|port| json!([port.name, port.protocol, port.port]));
+        let addresses = format!("{:?}", service.kind)
+            .replace('"', "")
+            .replace(", ", ",");
         outputs.push((
             format!("dns {}", id.host()),
             json!({"addresses": addresses, "ports": Value::from_iter(ports)}),
@@ -137,26 +199,43 @@ fn clusterset(Results { exports, desired, .. }: &Results) -> Vec<Output> {
 fn node_proxies(Translation { ir, .. }: &Translation) -> Vec<Output> {
     let mut outputs = Vec::new();
     for proxy in ["node-a", "demo/machine:vm"] {
-        let Value::Object(message) = json!(Changes::between(None, ir, proxy)) else { continue };
+        let Value::Object(message) = json!(Changes::between(None, ir, proxy)) else {
+            continue;
+        };
         for (field, value) in message {
             let Value::Array(entries) = value else {
                 outputs.push((format!("{proxy} {field}"), value));
                 continue;
             };
-            let name = |key: &Value| format!("{proxy} {field} {}", key.to_string().replace('"', ""));
-            outputs.extend(entries.iter().map(|entry| (name(&entry[0]), entry[1].clone())));
+            let name =
+                |key: &Value| format!("{proxy} {field} {}", key.to_string().replace('"', ""));
+            outputs.extend(
+                entries
+                    .iter()
+                    .map(|entry| (name(&entry[0]), entry[1].clone())),
+            );
         }
     }
     outputs
 }
 
 fn statuses(translation: &Translation) -> Vec<Output> {
-    let Translation { mesh, ingresses: planned, .. } = translation;
+    let Translation {
+        mesh,
+        ingresses: planned,
+        ..
+    } = translation;
     let statuses = RouteStatuses::new(translation);
     let now = serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
-    let routes = mesh.routes.iter().map(|(key, route)| (key, statuses.entries(key, route, &[], &now).into()));
-    let others =
-        planned.statuses.iter().chain(&planned.policies).map(|(key, planned)| (key, planned.status.clone()));
+    let routes = mesh
+        .routes
+        .iter()
+        .map(|(key, route)| (key, statuses.entries(key, route, &[], &now).into()));
+    let others = planned
+        .statuses
+        .iter()
+        .chain(&planned.policies)
+        .map(|(key, planned)| (key, planned.status.clone()));
     routes
         .chain(others)
         .map(|((kind, key), status)| (format!("status {} {key}", kind.kind), status))
@@ -172,19 +251,39 @@ pub(super) async fn pages(translation: &Translation) -> RoutesPage {
 /// What `isthmus explain` and `isthmus authz check` show.
 async fn explain(translation: &Translation) -> Vec<Output> {
     let (page, mut outputs) = (pages(translation).await, Vec::new());
-    for path in ["routes/demo/web", "gateways/demo/edge", "gateways/isthmus-system/istio-ingressgateway"] {
-        let (status, text) =
-            page.send_to(path, &[("header", "host: www.example.com"), ("pod", "10.1.0.5")]).await;
-        let ports: Vec<Value> = if status == 200 { serde_json::from_str(&text).unwrap() } else { Vec::new() };
+    for path in [
+        "routes/demo/web",
+        "gateways/demo/edge",
+        "gateways/isthmus-system/istio-ingressgateway",
+    ] {
+        let (status, text) = page
+            .send_to(
+                path,
+                &[("header", "host: www.example.com"), ("pod", "10.1.0.5")],
+            )
+            .await;
+        let ports: Vec<Value> = if status == 200 {
+            serde_json::from_str(&text).unwrap()
+        } else {
+            Vec::new()
+        };
         for port in ports {
-            let name = format!("explain {}:{}", port["host"].as_str().unwrap(), port["port"]);
+            let name = format!(
+                "explain {}:{}",
+                port["host"].as_str().unwrap(),
+                port["port"]
+            );
             outputs.push((name, port["request"]["destinations"].clone()));
         }
     }
     for service in ["demo/web", "demo/db"] {
         for client in ["shop/cart", "west/shop/cart", "none"] {
-            let (_, text) =
-                page.send_to(&format!("access/{service}"), &[("client", client), ("path", "/")]).await;
+            let (_, text) = page
+                .send_to(
+                    &format!("access/{service}"),
+                    &[("client", client), ("path", "/")],
+                )
+                .await;
             outputs.push((
                 format!("authz {service} from {client}"),
                 text.parse::<Value>().unwrap()["ports"].take(),

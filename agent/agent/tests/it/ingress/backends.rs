@@ -23,9 +23,18 @@ async fn services_get_the_http_version_that_they_speak() {
     let backend = Backend::start("backend").await;
     gateway.add_endpoints("plain", "undeclared", &[backend.address()]);
     gateway.add_endpoints("modern", "http2", &[backend.address()]);
-    gateway.cluster.extend(service("headless", "None", ("undeclared", PORT), &[backend.address()]));
+    gateway.cluster.extend(service(
+        "headless",
+        "None",
+        ("undeclared", PORT),
+        &[backend.address()],
+    ));
     let names = ["plain", "modern", "headless"].map(|name| (format!("{name}.example.com"), name));
-    let mut routes = hosts(&names.each_ref().map(|(host, name)| (host.as_str(), to(&[(name, 1)]))));
+    let mut routes = hosts(
+        &names
+            .each_ref()
+            .map(|(host, name)| (host.as_str(), to(&[(name, 1)]))),
+    );
     routes.push(route("GRPCRoute", "grpc.example.com", to(&[("plain", 1)])));
     let ca = WebCa::new();
     gateway.cluster.extend([
@@ -39,10 +48,19 @@ async fn services_get_the_http_version_that_they_speak() {
         ("headless.example.com", "HTTP/1.1"),
         ("grpc.example.com", "HTTP/2.0"),
     ] {
-        let client = gateway.client(&[host]).tls_backend_preconfigured(ca.client(None, &["h2"]));
-        let request = client.build().unwrap().get(format!("https://{host}:{number}/version"));
+        let client = gateway
+            .client(&[host])
+            .tls_backend_preconfigured(ca.client(None, &["h2"]));
+        let request = client
+            .build()
+            .unwrap()
+            .get(format!("https://{host}:{number}/version"));
         // A GRPCRoute matches only such requests.
-        let response = request.header("content-type", "application/grpc").send().await.unwrap();
+        let response = request
+            .header("content-type", "application/grpc")
+            .send()
+            .await
+            .unwrap();
         assert_eq!(response.version(), reqwest::Version::HTTP_2);
         assert_eq!(response.text().await.unwrap(), version, "{host}");
     }
@@ -56,13 +74,21 @@ async fn websockets_reach_a_service() {
     let switching =
         b"HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: upgrade\r\n\r\nhello";
     gateway.add_endpoints("chat", "undeclared", &[raw_server(switching).await]);
-    gateway.apply_http(number, hosts(&[("*", to(&[("chat", 1)]))])).await;
+    gateway
+        .apply_http(number, hosts(&[("*", to(&[("chat", 1)]))]))
+        .await;
     let mut stream = TcpStream::connect(gateway.at(number)).await.unwrap();
-    let request = "GET / HTTP/1.1\r\nhost: chat\r\nupgrade: websocket\r\nconnection: upgrade\r\n\r\n";
+    let request =
+        "GET / HTTP/1.1\r\nhost: chat\r\nupgrade: websocket\r\nconnection: upgrade\r\n\r\n";
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut response = String::new();
-    within_deadline(stream.read_to_string(&mut response)).await.unwrap();
-    assert!(response.starts_with("HTTP/1.1 101") && response.ends_with("\r\n\r\nhello"), "{response}");
+    within_deadline(stream.read_to_string(&mut response))
+        .await
+        .unwrap();
+    assert!(
+        response.starts_with("HTTP/1.1 101") && response.ends_with("\r\n\r\nhello"),
+        "{response}"
+    );
 }
 
 #[tokio::test]
@@ -77,19 +103,38 @@ async fn services_with_tls_must_have_the_expected_certificate() {
         ca_config_map("other", &other.pem()),
         route("HTTPRoute", "*", to(&[("secure", 1)])),
     ]);
-    let [ca, other] = ["ca", "other"].map(|name| json!([{"group": "", "kind": "ConfigMap", "name": name}]));
+    let [ca, other] =
+        ["ca", "other"].map(|name| json!([{"group": "", "kind": "ConfigMap", "name": name}]));
     let names = json!([{"type": "Hostname", "hostname": "db.example.com"}]);
     for (case, expected) in [
-        (json!({"hostname": "db.example.com", "caCertificateRefs": ca}), 200),
-        (json!({"hostname": "other.example.com", "caCertificateRefs": ca, "subjectAltNames": names}), 200),
-        (json!({"hostname": "other.example.com", "caCertificateRefs": ca}), 503),
-        (json!({"hostname": "db.example.com", "caCertificateRefs": other}), 503),
-        (json!({"hostname": "db.example.com", "wellKnownCACertificates": "System"}), 503),
+        (
+            json!({"hostname": "db.example.com", "caCertificateRefs": ca}),
+            200,
+        ),
+        (
+            json!({"hostname": "other.example.com", "caCertificateRefs": ca, "subjectAltNames": names}),
+            200,
+        ),
+        (
+            json!({"hostname": "other.example.com", "caCertificateRefs": ca}),
+            503,
+        ),
+        (
+            json!({"hostname": "db.example.com", "caCertificateRefs": other}),
+            503,
+        ),
+        (
+            json!({"hostname": "db.example.com", "wellKnownCACertificates": "System"}),
+            503,
+        ),
     ] {
-        let spec =
-            json!({"targetRefs": [{"group": "", "kind": "Service", "name": "secure"}], "validation": case});
-        gateway.apply_http(number, vec![resource("BackendTLSPolicy", "secure", spec)]).await;
-        let (status, version) = http_get(gateway.at(number), "any", "/version").await.unwrap();
+        let spec = json!({"targetRefs": [{"group": "", "kind": "Service", "name": "secure"}], "validation": case});
+        gateway
+            .apply_http(number, vec![resource("BackendTLSPolicy", "secure", spec)])
+            .await;
+        let (status, version) = http_get(gateway.at(number), "any", "/version")
+            .await
+            .unwrap();
         assert_eq!(status, expected, "{case}: {version}");
         assert!(status != 200 || version == "HTTP/1.1");
     }
@@ -103,7 +148,9 @@ async fn endpoints_with_a_sidecar_and_other_clusters_get_mtls() {
     let id = "spiffe://east.lab/ns/demo/sa/web".parse().unwrap();
     let trusted = bundles([&gateway.east, &gateway.west]);
     let (address, calls) = remote_gateway(&gateway.east, &id, trusted.clone(), "web").await;
-    gateway.cluster.push(pod("web", "web", address.ip(), json!({})));
+    gateway
+        .cluster
+        .push(pod("web", "web", address.ip(), json!({})));
     gateway.add_endpoints("web", "undeclared", &[address]);
     let west = infra::gateway_id(&trust_domain("west"));
     let (address, calls_to_west) = remote_gateway(&gateway.west, &west, trusted, "west").await;
@@ -111,12 +158,20 @@ async fn endpoints_with_a_sidecar_and_other_clusters_get_mtls() {
     let targets = [vec![gateway_target(address, "west", &imported)]];
     let imported_port = egress("240.240.0.1", AppProtocol::Undeclared, targets);
     gateway.gateways.imports.insert(imported, imported_port);
-    let import =
-        json!({"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "web", "port": 15001});
-    let routes = hosts(&[("here", to(&[("web", 1)])), ("all", json!([{"backendRefs": [import]}]))]);
+    let import = json!({"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "web", "port": 15001});
+    let routes = hosts(&[
+        ("here", to(&[("web", 1)])),
+        ("all", json!([{"backendRefs": [import]}])),
+    ]);
     gateway.apply_http(number, routes).await;
     for (host, name, calls) in [("here", "web", calls), ("all", "west", calls_to_west)] {
-        assert_eq!(http_get(gateway.at(number), host, "/").await.unwrap(), (200, name.to_owned()));
-        assert_eq!(calls.lock().unwrap()[0].client, "spiffe://east.lab/ns/demo/sa/edge-isthmus");
+        assert_eq!(
+            http_get(gateway.at(number), host, "/").await.unwrap(),
+            (200, name.to_owned())
+        );
+        assert_eq!(
+            calls.lock().unwrap()[0].client,
+            "spiffe://east.lab/ns/demo/sa/edge-isthmus"
+        );
     }
 }

@@ -17,11 +17,16 @@ fn document(kind: &str, name: &str, spec: &Value) -> Value {
 }
 
 pub(super) fn gateway_with(servers: &[Value]) -> Value {
-    document("Gateway", "public", &json!({ "selector": { "istio": "ingressgateway" }, "servers": servers }))
+    document(
+        "Gateway",
+        "public",
+        &json!({ "selector": { "istio": "ingressgateway" }, "servers": servers }),
+    )
 }
 
 pub(super) fn server(port: NonZeroU16, protocol: &str, hosts: &[&str], tls: Value) -> Value {
-    let mut server = json!({ "port": { "number": port, "name": "a", "protocol": protocol }, "hosts": hosts });
+    let mut server =
+        json!({ "port": { "number": port, "name": "a", "protocol": protocol }, "hosts": hosts });
     if !tls.is_null() {
         server["tls"] = tls;
     }
@@ -31,7 +36,9 @@ pub(super) fn server(port: NonZeroU16, protocol: &str, hosts: &[&str], tls: Valu
 /// A VirtualService for the Gateway.
 pub(super) fn service(name: &str, hosts: &[&str], rules: Value) -> Value {
     let mut spec = json!({ "hosts": hosts, "gateways": ["public"] });
-    spec.as_object_mut().unwrap().extend(rules.as_object().unwrap().clone());
+    spec.as_object_mut()
+        .unwrap()
+        .extend(rules.as_object().unwrap().clone());
     document("VirtualService", name, &spec)
 }
 
@@ -44,20 +51,31 @@ pub(super) fn to(service: &str) -> Value {
 async fn virtual_services_for_one_host_apply_together() {
     let (mut gateway, port) = Gateway::start_istio().await;
     let path = |kind: &str, path: &str| json!({ "uri": { kind: path } });
-    let matches = json!([path("exact", "/productpage"), path("prefix", "/static"), path("exact", "/login")]);
+    let matches = json!([
+        path("exact", "/productpage"),
+        path("prefix", "/static"),
+        path("exact", "/login")
+    ]);
     let delegate = json!({ "match": [path("prefix", "/api")], "delegate": { "name": "api" } });
-    let rewrite =
-        json!({ "match": [path("prefix", "/api/v1")], "rewrite": { "uri": "/" }, "route": to("other") });
+    let rewrite = json!({ "match": [path("prefix", "/api/v1")], "rewrite": { "uri": "/" }, "route": to("other") });
     let documents = [
         gateway_with(&[server(port, "HTTP", &["*"], Value::Null)]),
-        service("bookinfo", &["*"], json!({ "http": [{ "match": matches, "route": to("web") }, delegate] })),
+        service(
+            "bookinfo",
+            &["*"],
+            json!({ "http": [{ "match": matches, "route": to("web") }, delegate] }),
+        ),
         document("VirtualService", "api", &json!({ "http": [rewrite] })),
         service(
             "reviews",
             &["*"],
             json!({ "http": [{ "match": [path("prefix", "/reviews")], "route": to("other") }] }),
         ),
-        service("own", &["own.example.com"], json!({ "http": [{ "directResponse": { "status": 204 } }] })),
+        service(
+            "own",
+            &["own.example.com"],
+            json!({ "http": [{ "directResponse": { "status": 204 } }] }),
+        ),
     ];
     gateway.apply(&documents).await;
     for (host, path, expected) in [
@@ -69,7 +87,11 @@ async fn virtual_services_for_one_host_apply_together() {
         ("www.example.com", "/", "404"),
         ("own.example.com", "/productpage", "204"),
     ] {
-        assert_eq!(gateway.get(port, host, path, &[]).await.pod(), expected, "{host}{path}");
+        assert_eq!(
+            gateway.get(port, host, path, &[]).await.pod(),
+            expected,
+            "{host}{path}"
+        );
     }
     gateway.envoy.assert_no_rejections().await;
 }
@@ -78,34 +100,81 @@ async fn virtual_services_for_one_host_apply_together() {
 async fn https_replaces_http_and_can_need_certificates_of_clients() {
     let (mut gateway, http) = Gateway::start_istio().await;
     let (https, ca) = (unused_port(), WebCa::new());
-    let clients =
-        json!({"kind": "Secret", "metadata": {"name": "all-cacert"}, "stringData": {"ca.crt": ca.pem()}});
-    gateway.cluster.extend([secret("all", &ca.issue("*.example.com")), clients]);
+    let clients = json!({"kind": "Secret", "metadata": {"name": "all-cacert"}, "stringData": {"ca.crt": ca.pem()}});
+    gateway
+        .cluster
+        .extend([secret("all", &ca.issue("*.example.com")), clients]);
     let tls = |mode: &str, version: &str| json!({ "mode": mode, "credentialName": "all", "minProtocolVersion": version });
     let documents = [
         gateway_with(&[
-            server(http, "HTTP", &["*.example.com"], json!({ "httpsRedirect": true })),
-            server(https, "HTTPS", &["www.example.com"], tls("SIMPLE", "TLSV1_3")),
-            server(https, "HTTPS", &["old.example.com"], tls("SIMPLE", "TLSV1_2")),
-            server(https, "HTTPS", &["admin.example.com"], tls("MUTUAL", "TLS_AUTO")),
+            server(
+                http,
+                "HTTP",
+                &["*.example.com"],
+                json!({ "httpsRedirect": true }),
+            ),
+            server(
+                https,
+                "HTTPS",
+                &["www.example.com"],
+                tls("SIMPLE", "TLSV1_3"),
+            ),
+            server(
+                https,
+                "HTTPS",
+                &["old.example.com"],
+                tls("SIMPLE", "TLSV1_2"),
+            ),
+            server(
+                https,
+                "HTTPS",
+                &["admin.example.com"],
+                tls("MUTUAL", "TLS_AUTO"),
+            ),
         ]),
-        service("web", &["*.example.com"], json!({ "http": [{ "route": to("web") }] })),
+        service(
+            "web",
+            &["*.example.com"],
+            json!({ "http": [{ "route": to("web") }] }),
+        ),
     ];
     gateway.apply(&documents).await;
     let redirect = gateway.get(http, "www.example.com", "/a?b=c", &[]).await;
-    assert_eq!((redirect.status, &*redirect.headers["location"]), (301, "https://www.example.com:443/a?b=c"));
+    assert_eq!(
+        (redirect.status, &*redirect.headers["location"]),
+        (301, "https://www.example.com:443/a?b=c")
+    );
     let own = ca.issue("client");
     for (host, own, expected) in [
         ("www.example.com", None, Some("web")),
         ("admin.example.com", Some(&*own), Some("web")),
         ("admin.example.com", None, None),
     ] {
-        let answer =
-            async { get(connect(&gateway, https, host, ca.client(own, &[])).await?, host).await }.await;
-        assert_eq!(answer.ok().as_deref(), expected, "{host}, {}", own.is_some());
+        let answer = async {
+            get(
+                connect(&gateway, https, host, ca.client(own, &[])).await?,
+                host,
+            )
+            .await
+        }
+        .await;
+        assert_eq!(
+            answer.ok().as_deref(),
+            expected,
+            "{host}, {}",
+            own.is_some()
+        );
     }
-    assert!(connect(&gateway, https, "www.example.com", ca.old_client()).await.is_err());
-    assert!(connect(&gateway, https, "old.example.com", ca.old_client()).await.is_ok());
+    assert!(
+        connect(&gateway, https, "www.example.com", ca.old_client())
+            .await
+            .is_err()
+    );
+    assert!(
+        connect(&gateway, https, "old.example.com", ca.old_client())
+            .await
+            .is_ok()
+    );
     gateway.envoy.assert_no_rejections().await;
 }
 
@@ -113,20 +182,47 @@ async fn https_replaces_http_and_can_need_certificates_of_clients() {
 async fn connections_are_forwarded_by_name_or_port() {
     let (mut gateway, tcp) = Gateway::start_istio().await;
     let (tls, ca) = (unused_port(), WebCa::new());
-    gateway.add_tls_service("secure", certificates::server(&ca.issue("db.example.com"), &[])).await;
+    gateway
+        .add_tls_service(
+            "secure",
+            certificates::server(&ca.issue("db.example.com"), &[]),
+        )
+        .await;
     let sni = |name: &str| json!({ "match": [{ "port": tls, "sniHosts": [name] }], "route": to("secure") });
     let documents = [
         gateway_with(&[
-            server(tls, "TLS", &["*.example.com"], json!({ "mode": "PASSTHROUGH" })),
+            server(
+                tls,
+                "TLS",
+                &["*.example.com"],
+                json!({ "mode": "PASSTHROUGH" }),
+            ),
             server(tcp, "TCP", &["*"], Value::Null),
         ]),
-        service("secure", &["db.example.com"], json!({ "tls": [sni("db.example.com")] })),
-        service("plain", &["*"], json!({ "tcp": [{ "match": [{ "port": tcp }], "route": to("web") }] })),
+        service(
+            "secure",
+            &["db.example.com"],
+            json!({ "tls": [sni("db.example.com")] }),
+        ),
+        service(
+            "plain",
+            &["*"],
+            json!({ "tcp": [{ "match": [{ "port": tcp }], "route": to("web") }] }),
+        ),
     ];
     gateway.apply(&documents).await;
-    let stream = connect(&gateway, tls, "db.example.com", ca.client(None, &[])).await.unwrap();
-    assert_eq!(get_on(stream, "any", "/").await.unwrap(), (200, "secure".to_owned()));
-    assert!(connect(&gateway, tls, "other.example.com", ca.client(None, &[])).await.is_err());
+    let stream = connect(&gateway, tls, "db.example.com", ca.client(None, &[]))
+        .await
+        .unwrap();
+    assert_eq!(
+        get_on(stream, "any", "/").await.unwrap(),
+        (200, "secure".to_owned())
+    );
+    assert!(
+        connect(&gateway, tls, "other.example.com", ca.client(None, &[]))
+            .await
+            .is_err()
+    );
     let (_, body) = http_get(gateway.at(tcp), "any", "/").await.unwrap();
     assert!(body.contains("\"web\""), "{body}");
     gateway.envoy.assert_no_rejections().await;
@@ -139,14 +235,23 @@ async fn requests_of_sidecars_can_go_through_a_gateway() {
     sidecar.add_service("web", &[("direct", "v1")]).await;
     sidecar.add_endpoints("egress", "undeclared", &[gateway.at(port)]);
     let host = "web.demo.svc.cluster.local";
-    let rule = |place: &str, service| json!({ "match": [{ "gateways": [place] }], "route": to(service) });
+    let rule =
+        |place: &str, service| json!({ "match": [{ "gateways": [place] }], "route": to(service) });
     let rules = [rule("mesh", "egress"), rule("public", "other")];
     let spec = json!({ "hosts": [host], "gateways": ["mesh", "public"], "http": rules });
     let both = document("VirtualService", "egress", &spec);
     let server = server(port, "HTTP", &[host], Value::Null);
-    gateway.apply(&[gateway_with(&[server]), both.clone()]).await;
+    gateway
+        .apply(&[gateway_with(&[server]), both.clone()])
+        .await;
     sidecar.apply(&[both]).await;
-    assert_eq!(sidecar.send("GET", "web", "/", &[("host", host)]).await.pod(), "other");
+    assert_eq!(
+        sidecar
+            .send("GET", "web", "/", &[("host", host)])
+            .await
+            .pod(),
+        "other"
+    );
 }
 
 /// An egress gateway: sidecars send requests for a host to it, and it adds TLS.
@@ -154,8 +259,12 @@ async fn requests_of_sidecars_can_go_through_a_gateway() {
 async fn requests_leave_the_mesh_through_a_gateway() {
     let (mut gateway, port) = Gateway::start_istio().await;
     let plain = gateway.start_pod("plain").await;
-    let secure =
-        gateway.add_tls_service("secure", certificates::server(&WebCa::new().issue("secure"), &[])).await;
+    let secure = gateway
+        .add_tls_service(
+            "secure",
+            certificates::server(&WebCa::new().issue("secure"), &[]),
+        )
+        .await;
     let host = |name: &str, server: SocketAddr| {
         let entry = json!({
             "hosts": [name],
@@ -185,6 +294,12 @@ async fn requests_leave_the_mesh_through_a_gateway() {
     gateway.apply(&documents).await;
     assert_eq!(gateway.get(port, hosts[0], "/", &[]).await.pod(), "plain");
     assert_eq!(gateway.get(port, hosts[1], "/", &[]).await.body, "secure");
-    assert_eq!(gateway.get(port, "other.example.com", "/", &[]).await.status, 404);
+    assert_eq!(
+        gateway
+            .get(port, "other.example.com", "/", &[])
+            .await
+            .status,
+        404
+    );
     gateway.envoy.assert_no_rejections().await;
 }

@@ -14,14 +14,21 @@ use crate::support::{DEADLINE, unused_address, within_deadline};
 #[tokio::test]
 async fn tcp_connections_are_distributed_by_weight() {
     let (mut gateway, port) = Gateway::start_http().await;
-    gateway.cluster.push(edge([json!({"port": port, "protocol": "TCP"})]));
+    gateway
+        .cluster
+        .push(edge([json!({"port": port, "protocol": "TCP"})]));
     let listeners = "^listener_manager.lds.update_success$";
     let split = |backends: &[_]| [route("TCPRoute", "*", to(backends))];
     gateway.apply(&split(&[("web", 1), ("other", 3)])).await;
     let address = gateway.at(port);
     let pod = async || {
         let (_, body) = http_get(address, "any", "/").await.ok()?;
-        Some(serde_json::from_str::<Value>(&body).unwrap()["pod"].as_str().unwrap().to_owned())
+        Some(
+            serde_json::from_str::<Value>(&body).unwrap()["pod"]
+                .as_str()
+                .unwrap()
+                .to_owned(),
+        )
     };
     let count = async |expected: Option<&str>| {
         let mut count = 0;
@@ -33,7 +40,10 @@ async fn tcp_connections_are_distributed_by_weight() {
     assert_share(0.25, async || count(Some("web")).await).await;
 
     // Open connections continue.
-    let (open, before) = (TcpStream::connect(address).await.unwrap(), gateway.envoy.stats(listeners).await);
+    let (open, before) = (
+        TcpStream::connect(address).await.unwrap(),
+        gateway.envoy.stats(listeners).await,
+    );
     gateway.apply(&split(&[("web", 0), ("other", 1)])).await;
     for _ in 0..10 {
         assert_eq!(pod().await.as_deref(), Some("other"));
@@ -60,7 +70,9 @@ async fn udp_server(name: &'static str) -> SocketAddr {
 
 /// A client with a socket of its own.
 async fn udp_client(server: SocketAddr) -> UdpSocket {
-    let socket = UdpSocket::bind((IpAddr::from([127, 0, 0, 1]), 0)).await.unwrap();
+    let socket = UdpSocket::bind((IpAddr::from([127, 0, 0, 1]), 0))
+        .await
+        .unwrap();
     socket.connect(server).await.unwrap();
     socket.send(b"name?").await.unwrap();
     socket
@@ -78,8 +90,12 @@ async fn datagrams_of_a_client_go_to_one_endpoint() {
     for name in ["first", "second"] {
         gateway.add_endpoints(name, "udp", &[udp_server(name).await]);
     }
-    gateway.cluster.push(edge([json!({"port": number, "protocol": "UDP"})]));
-    gateway.apply(&[route("UDPRoute", "*", to(&[("first", 3), ("second", 1)]))]).await;
+    gateway
+        .cluster
+        .push(edge([json!({"port": number, "protocol": "UDP"})]));
+    gateway
+        .apply(&[route("UDPRoute", "*", to(&[("first", 3), ("second", 1)]))])
+        .await;
     let address = gateway.at(number);
     let mut first = 0;
     for _ in 0..100 {
@@ -91,7 +107,9 @@ async fn datagrams_of_a_client_go_to_one_endpoint() {
     }
     assert!((70..=80).contains(&first), "{first}");
 
-    gateway.apply(&[route("UDPRoute", "*", to(&[("first", 1), ("missing", 1)]))]).await;
+    gateway
+        .apply(&[route("UDPRoute", "*", to(&[("first", 1), ("missing", 1)]))])
+        .await;
     let mut clients = Vec::new();
     for _ in 0..20 {
         clients.push(udp_client(address).await);
@@ -101,7 +119,11 @@ async fn datagrams_of_a_client_go_to_one_endpoint() {
     let is_complete = async || {
         let stats = gateway.envoy.stats("udp.sess_.x_(datagrams|errors)$").await;
         let sum = |end: &str| -> u64 {
-            stats.iter().filter(|(name, _)| name.ends_with(end)).map(|(_, count)| count).sum()
+            stats
+                .iter()
+                .filter(|(name, _)| name.ends_with(end))
+                .map(|(_, count)| count)
+                .sum()
         };
         lost = sum("errors");
         sum("rx_datagrams") + lost == 220

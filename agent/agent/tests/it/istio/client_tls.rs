@@ -8,7 +8,9 @@ use crate::support::ingress::secret;
 async fn sidecar_originates_mutual_tls_from_files_or_a_secret() {
     let mut sidecar = sidecar().await;
     let (ca, directory) = (WebCa::new(), tempfile::tempdir().unwrap());
-    sidecar.add_tls_service("vault", ca.mutual_server(&ca.issue("vault.example.com"))).await;
+    sidecar
+        .add_tls_service("vault", ca.mutual_server(&ca.issue("vault.example.com")))
+        .await;
     let own = ca.issue("client");
     for (name, pem) in [("crt", &own.chain), ("key", &own.key), ("ca", &ca.pem())] {
         std::fs::write(directory.path().join(name), pem).unwrap();
@@ -19,14 +21,30 @@ async fn sidecar_originates_mutual_tls_from_files_or_a_secret() {
     let selector = "workloadSelector: {matchLabels: {app: client}}";
     let rule = "DestinationRule vault: {host: vault, trafficPolicy: {tls: {sni: vault.example.com, $0}}, $1}";
     for (tls, scope, status) in [
-        ("mode: MUTUAL, clientCertificate: $2/crt, privateKey: $2/key, caCertificates: $2/ca", "", 200),
+        (
+            "mode: MUTUAL, clientCertificate: $2/crt, privateKey: $2/key, caCertificates: $2/ca",
+            "",
+            200,
+        ),
         ("mode: SIMPLE, caCertificates: $2/ca", "", 503),
         ("mode: MUTUAL, credentialName: client", selector, 200),
         ("mode: MUTUAL, credentialName: client", "", 503),
-        ("mode: MUTUAL, credentialName: client, subjectAltNames: [other.example.com]", selector, 503),
+        (
+            "mode: MUTUAL, credentialName: client, subjectAltNames: [other.example.com]",
+            selector,
+            503,
+        ),
     ] {
-        apply(&mut sidecar, &yaml(rule, &[&tls, &scope, &directory.path().display()])).await;
-        assert_eq!(sidecar.get("vault", "/").await.status, status, "{tls} {scope}");
+        apply(
+            &mut sidecar,
+            &yaml(rule, &[&tls, &scope, &directory.path().display()]),
+        )
+        .await;
+        assert_eq!(
+            sidecar.get("vault", "/").await.status,
+            status,
+            "{tls} {scope}"
+        );
     }
 }
 

@@ -15,8 +15,12 @@ const LARGE: &str = "/[a-z]{900}[0-9]{900}";
 /// Starts a new Envoy with the low limit, and returns as soon as it is ready.
 async fn replace(envoy: &mut Envoy) {
     let limit = "/layered_runtime/layers/0/static_layer/re2.max_program_size.error_level";
-    envoy.restart(|bootstrap| *bootstrap.pointer_mut(limit).unwrap() = 1_000.into()).await;
-    eventually(DEADLINE, async || envoy.is_ready().await).await.unwrap();
+    envoy
+        .restart(|bootstrap| *bootstrap.pointer_mut(limit).unwrap() = 1_000.into())
+        .await;
+    eventually(DEADLINE, async || envoy.is_ready().await)
+        .await
+        .unwrap();
 }
 
 async fn wait_rejected(status: &XdsStatus, expected: &[&str]) {
@@ -39,16 +43,31 @@ VirtualService web: {hosts: [web], http: [{directResponse: {status: $1}}]}";
     let mut sidecar = sidecar().await;
     apply(&mut sidecar, &yaml(routes, &[&LARGE, &201])).await;
     replace(&mut sidecar.envoy).await;
-    assert_eq!([pods(&sidecar, "idle", &[]).await, pods(&sidecar, "web", &[]).await], ["idle", "201"]);
+    assert_eq!(
+        [
+            pods(&sidecar, "idle", &[]).await,
+            pods(&sidecar, "web", &[]).await
+        ],
+        ["idle", "201"]
+    );
     wait_rejected(&sidecar.agent.status, &["VirtualService demo/idle"]).await;
-    let problem = sidecar.agent.status.nodes()["demo/client"].problem().cloned().unwrap();
+    let problem = sidecar.agent.status.nodes()["demo/client"]
+        .problem()
+        .cloned()
+        .unwrap();
     assert_has(
         &problem,
         "VirtualService demo/idle: the Envoy of demo/client runs without these routes: regex",
     );
 
     publish(&mut sidecar, "demo/client", &yaml(routes, &[&LARGE, &202])).await;
-    assert_eq!([pods(&sidecar, "idle", &[]).await, pods(&sidecar, "web", &[]).await], ["idle", "202"]);
+    assert_eq!(
+        [
+            pods(&sidecar, "idle", &[]).await,
+            pods(&sidecar, "web", &[]).await
+        ],
+        ["idle", "202"]
+    );
     publish(&mut sidecar, "demo/client", &yaml(routes, &[&"/", &202])).await;
     wait_rejected(&sidecar.agent.status, &[]).await;
     pods(&sidecar, "web", &[]).await;
@@ -59,26 +78,40 @@ VirtualService web: {hosts: [web], http: [{directResponse: {status: $1}}]}";
 #[tokio::test]
 async fn gateway_runs_without_the_rejected_routes_only() {
     let (mut gateway, port) = Gateway::start_http().await;
-    gateway.cluster.push(edge([json!({"port": port, "protocol": "HTTP"})]));
+    gateway
+        .cluster
+        .push(edge([json!({"port": port, "protocol": "HTTP"})]));
     let mut invalid = to(&[("other", 1)]);
     invalid[0]["matches"] = json!([{"path": {"type": "RegularExpression", "value": LARGE}}]);
     let names = Vec::from_iter((0..20).map(|number| format!("h{number}.test")));
     let routes = |backend| {
         let rules = |name: &str| {
-            if ["h7.test", "h12.test"].contains(&name) { invalid.clone() } else { to(&[(backend, 1)]) }
+            if ["h7.test", "h12.test"].contains(&name) {
+                invalid.clone()
+            } else {
+                to(&[(backend, 1)])
+            }
         };
-        hosts(&Vec::from_iter(names.iter().map(|name| (name.as_str(), rules(name)))))
+        hosts(&Vec::from_iter(
+            names.iter().map(|name| (name.as_str(), rules(name))),
+        ))
     };
     gateway.apply(&routes("web")).await;
     replace(&mut gateway.envoy).await;
     assert_eq!(gateway.get(port, "h8.test", "/", &[]).await.pod(), "web");
-    wait_rejected(&gateway.agent.status, &["HTTPRoute demo/h12.test", "HTTPRoute demo/h7.test"]).await;
+    wait_rejected(
+        &gateway.agent.status,
+        &["HTTPRoute demo/h12.test", "HTTPRoute demo/h7.test"],
+    )
+    .await;
 
     let rejections = gateway.envoy.stats("update_rejected").await;
     publish(&mut gateway, "demo/gateway", &routes("other")).await;
-    eventually(DEADLINE, async || gateway.get(port, "h8.test", "/", &[]).await.pod() == "other")
-        .await
-        .unwrap();
+    eventually(DEADLINE, async || {
+        gateway.get(port, "h8.test", "/", &[]).await.pod() == "other"
+    })
+    .await
+    .unwrap();
     let sum = |stats: std::collections::BTreeMap<_, u64>| stats.into_values().sum::<u64>();
     assert_eq!(
         sum(gateway.envoy.stats("update_rejected").await),
@@ -93,7 +126,10 @@ async fn invalid_tls_settings_of_one_host_affect_no_other_host() {
     let ((mut gateway, port), ca) = (Gateway::start_http().await, WebCa::new());
     let mut mutual = secret("mutual", &ca.issue("mutual.test"));
     let mut broken = secret("broken", &ca.issue("broken.test"));
-    (mutual["stringData"]["ca.crt"], broken["stringData"]["tls.key"]) = ("no PEM".into(), "no PEM".into());
+    (
+        mutual["stringData"]["ca.crt"],
+        broken["stringData"]["tls.key"],
+    ) = ("no PEM".into(), "no PEM".into());
     let mut with_clients = tls_listener(port, "HTTPS", "mutual.test", "mutual");
     with_clients["tls"]["options"] = json!({"gateway.istio.io/tls-terminate-mode": "MUTUAL"});
     let mut own = edge([tls_listener(port, "HTTPS", "shop.test", "shop")]);
@@ -102,13 +138,24 @@ async fn invalid_tls_settings_of_one_host_affect_no_other_host() {
         listener["name"] = "https".into();
         json!({"kind": "ListenerSet", "metadata": {"name": name}, "spec": {"parentRef": {"name": "edge"}, "listeners": [listener]}})
     };
-    let sets =
-        [set("mutual", with_clients), set("broken", tls_listener(port, "HTTPS", "broken.test", "broken"))];
-    gateway
-        .cluster
-        .extend([secret("shop", &ca.issue("shop.test")), mutual, broken, own].into_iter().chain(sets));
+    let sets = [
+        set("mutual", with_clients),
+        set(
+            "broken",
+            tls_listener(port, "HTTPS", "broken.test", "broken"),
+        ),
+    ];
+    gateway.cluster.extend(
+        [secret("shop", &ca.issue("shop.test")), mutual, broken, own]
+            .into_iter()
+            .chain(sets),
+    );
     gateway.translate(&hosts(&[("shop.test", to(&[("web", 1)]))]));
-    wait_rejected(&gateway.agent.status, &["ListenerSet demo/broken", "ListenerSet demo/mutual"]).await;
+    wait_rejected(
+        &gateway.agent.status,
+        &["ListenerSet demo/broken", "ListenerSet demo/mutual"],
+    )
+    .await;
 
     replace(&mut gateway.envoy).await;
     let client = gateway
@@ -123,10 +170,16 @@ async fn invalid_tls_settings_of_one_host_affect_no_other_host() {
             .await
             .is_ok_and(|response| response.status() == 200)
     };
-    eventually(DEADLINE, async || succeeds("shop.test").await).await.unwrap();
+    eventually(DEADLINE, async || succeeds("shop.test").await)
+        .await
+        .unwrap();
     assert!(!succeeds("mutual.test").await);
     let sequence = gateway.agent.config.current().unwrap().sequence;
-    eventually(DEADLINE, async || gateway.agent.status.lacking_trust(sequence).is_empty()).await.unwrap();
+    eventually(DEADLINE, async || {
+        gateway.agent.status.lacking_trust(sequence).is_empty()
+    })
+    .await
+    .unwrap();
 }
 
 #[tokio::test]

@@ -25,13 +25,23 @@ Sidecar default: {outboundTrafficPolicy: {mode: REGISTRY_ONLY}}";
     for addresses in ["", "127.0.7.0/28", "127.0.7.7"] {
         let entry = yaml(entry, &[&addresses, &server.port(), &server.ip()]);
         apply(&mut sidecar, &entry).await;
-        assert_eq!(sidecar.get_on_new_connection("outside").await, "database", "{addresses}");
         assert_eq!(
-            exchange(([127, 0, 7, 99], PORT).into(), "", "/", "").await.is_empty(),
+            sidecar.get_on_new_connection("outside").await,
+            "database",
+            "{addresses}"
+        );
+        assert_eq!(
+            exchange(([127, 0, 7, 99], PORT).into(), "", "/", "")
+                .await
+                .is_empty(),
             !addresses.is_empty()
         );
         apply(&mut sidecar, &[entry, route.clone()].concat()).await;
-        assert_eq!(sidecar.get_on_new_connection("outside").await, "idle", "{addresses}");
+        assert_eq!(
+            sidecar.get_on_new_connection("outside").await,
+            "idle",
+            "{addresses}"
+        );
     }
 }
 
@@ -55,15 +65,25 @@ TLSRoute vendor:
   parentRefs: [{group: networking.istio.io, kind: ServiceEntry, name: vendor}]
   hostnames: [news.vendor.example]
   rules: [{backendRefs: [{name: proxy, port: 15001}]}]";
-    apply(&mut sidecar, &yaml(resources, &[&origin.port(), &origin.ip()])).await;
+    apply(
+        &mut sidecar,
+        &yaml(resources, &[&origin.port(), &origin.ip()]),
+    )
+    .await;
     for (name, expected) in [("rates", "proxy"), ("news", "proxy"), ("other", "origin")] {
         let host = format!("{name}.vendor.example");
         let client = reqwest::Client::builder()
             .no_proxy()
             .resolve(&host, (OUTSIDE, 0).into())
             .tls_backend_preconfigured(ca.client(None, &[]));
-        let response =
-            within_deadline(client.build().unwrap().get(format!("https://{host}:{PORT}")).send()).await;
+        let response = within_deadline(
+            client
+                .build()
+                .unwrap()
+                .get(format!("https://{host}:{PORT}"))
+                .send(),
+        )
+        .await;
         assert_eq!(response.unwrap().text().await.unwrap(), expected, "{host}");
     }
 }
@@ -71,7 +91,10 @@ TLSRoute vendor:
 #[tokio::test]
 async fn routes_reach_entries_with_a_unix_socket_or_the_name_of_a_service() {
     let mut sidecar = sidecar().await;
-    let (directory, server) = (tempfile::tempdir().unwrap(), sidecar.start_pod("scale").await);
+    let (directory, server) = (
+        tempfile::tempdir().unwrap(),
+        sidecar.start_pod("scale").await,
+    );
     let path = directory.path().join("socket");
     let listener = tokio::net::UnixListener::bind(&path).unwrap();
     tokio::spawn(async move {
@@ -94,10 +117,22 @@ VirtualService web: {hosts: [web], http: [{route: [{destination: {host: scale.ba
 HTTPRoute scale:
   parentRefs: [{group: networking.istio.io, kind: ServiceEntry, name: scale}]
   rules: [{backendRefs: [{group: networking.istio.io, kind: Hostname, name: rates.vendor.example, port: 80}]}]";
-    apply(&mut sidecar, &yaml(resources, &[&path.display(), &server.port(), &server.ip()])).await;
+    apply(
+        &mut sidecar,
+        &yaml(resources, &[&path.display(), &server.port(), &server.ip()]),
+    )
+    .await;
     assert_eq!(pods(&sidecar, "web", &[]).await, "scale");
     assert_eq!(
-        sidecar.send("GET", "outside", "/", &[("host", "scale.barn.svc.cluster.local")]).await.body,
+        sidecar
+            .send(
+                "GET",
+                "outside",
+                "/",
+                &[("host", "scale.barn.svc.cluster.local")]
+            )
+            .await
+            .body,
         "socket"
     );
 }

@@ -14,41 +14,65 @@ use crate::support::{bundles, peers};
 const HOST: &str = "shop.example.com";
 
 /// The version and the cipher suite, if a request succeeds.
-async fn connect(server: SocketAddr, client: ClientConfig) -> Option<(ProtocolVersion, CipherSuite)> {
+async fn connect(
+    server: SocketAddr,
+    client: ClientConfig,
+) -> Option<(ProtocolVersion, CipherSuite)> {
     let stream = TcpStream::connect(server).await.unwrap();
-    let stream =
-        within_deadline(TlsConnector::from(Arc::new(client)).connect(HOST.try_into().unwrap(), stream))
-            .await
-            .ok()?;
+    let stream = within_deadline(
+        TlsConnector::from(Arc::new(client)).connect(HOST.try_into().unwrap(), stream),
+    )
+    .await
+    .ok()?;
     let (_, session) = stream.get_ref();
-    let negotiated = (session.protocol_version()?, session.negotiated_cipher_suite()?.suite());
+    let negotiated = (
+        session.protocol_version()?,
+        session.negotiated_cipher_suite()?.suite(),
+    );
     (peers::get_on(stream, HOST, "/").await.ok()?.0 == 200).then_some(negotiated)
 }
 
 fn secret_with_ca(namespace: &str, name: &str, ca: &WebCa) -> Value {
     let mut secret = secret(name, &ca.issue(HOST));
-    (secret["metadata"]["namespace"], secret["stringData"]["ca.crt"]) = (namespace.into(), ca.pem().into());
+    (
+        secret["metadata"]["namespace"],
+        secret["stringData"]["ca.crt"],
+    ) = (namespace.into(), ca.pem().into());
     secret
 }
 
 #[tokio::test]
 async fn servers_use_secrets_of_the_pods_namespace_with_their_tls_settings() {
     let ((mut gateway, port), ca) = (declared(json!({})).await, WebCa::new());
-    gateway
-        .cluster
-        .extend(["shop", "istio-ingressgateway-certs"].map(|name| secret_with_ca("istio-system", name, &ca)));
+    gateway.cluster.extend(
+        ["shop", "istio-ingressgateway-certs"]
+            .map(|name| secret_with_ca("istio-system", name, &ca)),
+    );
     let mut negotiate = async |tls: &str| {
         gateway.apply(&yaml(EDGE, &[&80, &"HTTPS", &tls])).await;
-        connect(gateway.at(port), ca.client(Some(&ca.issue("till.example.com")), &[])).await
+        connect(
+            gateway.at(port),
+            ca.client(Some(&ca.issue("till.example.com")), &[]),
+        )
+        .await
     };
     for (tls, succeeds) in [
-        ("mode: SIMPLE, credentialName: shop, serverCertificate: sds, privateKey: sds", true),
+        (
+            "mode: SIMPLE, credentialName: shop, serverCertificate: sds, privateKey: sds",
+            true,
+        ),
         (
             "mode: SIMPLE, serverCertificate: /etc/istio/ingressgateway-certs/tls.crt, minProtocolVersion: TLSV1_0",
             true,
         ),
-        ("mode: MUTUAL, credentialName: shop, subjectAltNames: [till.example.com]", true),
-        ("mode: MUTUAL, credentialName: shop, subjectAltNames: [other.example.com]", false),
+        (
+            "mode: MUTUAL, credentialName: shop, subjectAltNames: [till.example.com]",
+            true,
+        ),
+        (
+            "mode: MUTUAL, credentialName: shop, subjectAltNames: [other.example.com]",
+            false,
+        ),
     ] {
         assert_eq!(negotiate(tls).await.is_some(), succeeds, "{tls}");
     }
@@ -57,7 +81,10 @@ async fn servers_use_secrets_of_the_pods_namespace_with_their_tls_settings() {
         ECDHE-RSA-AES128-SHA, ECDHE-ECDSA-AES256-SHA, ECDHE-RSA-AES256-SHA, AES128-GCM-SHA256, AES256-GCM-SHA384, AES128-SHA, AES256-SHA]";
     assert_eq!(
         negotiate(limited).await,
-        Some((ProtocolVersion::TLSv1_2, CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384))
+        Some((
+            ProtocolVersion::TLSv1_2,
+            CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384
+        ))
     );
 }
 
@@ -78,7 +105,9 @@ async fn listener_option_requires_valid_and_unrevoked_client_certificates() {
         (None, false),
     ] {
         assert_eq!(
-            connect(gateway.at(port), ca.client(certificate.as_deref(), &[])).await.is_some(),
+            connect(gateway.at(port), ca.client(certificate.as_deref(), &[]))
+                .await
+                .is_some(),
             succeeds
         );
     }
@@ -87,8 +116,12 @@ async fn listener_option_requires_valid_and_unrevoked_client_certificates() {
 #[tokio::test]
 async fn gateway_authorizes_mesh_identities_and_originates_mutual_tls() {
     let ((mut gateway, port), ca) = (declared(json!({})).await, WebCa::new());
-    gateway.add_tls_service("vendor", ca.mutual_server(&ca.issue(HOST))).await;
-    gateway.cluster.push(secret_with_ca("istio-system", "client", &ca));
+    gateway
+        .add_tls_service("vendor", ca.mutual_server(&ca.issue(HOST)))
+        .await;
+    gateway
+        .cluster
+        .push(secret_with_ca("istio-system", "client", &ca));
     let resources = "
 Gateway egress:
   selector: {istio: ingressgateway}
@@ -108,12 +141,22 @@ AuthorizationPolicy istio-system/egress:
     for protocol in ["HTTPS", "TLS"] {
         gateway.apply(&yaml(resources, &[&protocol])).await;
         for (client, is_allowed) in [
-            (Some((&gateway.east, "spiffe://east.lab/ns/demo/sa/till")), true),
-            (Some((&gateway.east, "spiffe://east.lab/ns/demo/sa/guest")), false),
-            (Some((&gateway.west, "spiffe://west.lab/ns/demo/sa/till")), false),
+            (
+                Some((&gateway.east, "spiffe://east.lab/ns/demo/sa/till")),
+                true,
+            ),
+            (
+                Some((&gateway.east, "spiffe://east.lab/ns/demo/sa/guest")),
+                false,
+            ),
+            (
+                Some((&gateway.west, "spiffe://west.lab/ns/demo/sa/till")),
+                false,
+            ),
             (None, false),
         ] {
-            let response = peers::mtls_get(gateway.at(port), HOST, client, bundles([&gateway.east])).await;
+            let response =
+                peers::mtls_get(gateway.at(port), HOST, client, bundles([&gateway.east])).await;
             assert_eq!(
                 response.is_ok_and(|(_, body)| body == "vendor"),
                 is_allowed,

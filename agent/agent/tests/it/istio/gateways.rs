@@ -19,12 +19,16 @@ VirtualService shop: {hosts: [shop.example.com], gateways: [edge], http: [{route
 /// The ingress gateway of the chart. Its Service maps port 80 to the returned one.
 pub(super) async fn declared(topology: Value) -> (Gateway, NonZeroU16) {
     let (mut gateway, port) =
-        Gateway::start_as("istio-system", "istio-ingressgateway-service-account").await.with_services().await;
+        Gateway::start_as("istio-system", "istio-ingressgateway-service-account")
+            .await
+            .with_services()
+            .await;
     let declared = json!({
         "name": "istio-ingressgateway", "namespace": "istio-system", "labels": {"istio": "ingressgateway"},
         "ports": [{"port": 80, "target_port": port}],
     });
-    let ingress = serde_json::from_value(json!({"gateways": [declared], "topology": topology})).unwrap();
+    let ingress =
+        serde_json::from_value(json!({"gateways": [declared], "topology": topology})).unwrap();
     gateway.translator = Translator::new(MeshSettings { ingress, ..istio() });
     (gateway, port)
 }
@@ -42,11 +46,16 @@ AuthorizationPolicy istio-system/office:
 ";
     let (mut gateway, port) = declared(json!({"trusted_proxies": 1})).await;
     gateway.apply(&http(policy)).await;
-    for (chain, status) in
-        [("192.0.2.1", 200), ("198.51.100.1, 192.0.2.1", 200), ("192.0.2.1, 198.51.100.1", 403)]
-    {
+    for (chain, status) in [
+        ("192.0.2.1", 200),
+        ("198.51.100.1, 192.0.2.1", 200),
+        ("192.0.2.1, 198.51.100.1", 403),
+    ] {
         assert_eq!(
-            gateway.get(port, "shop.example.com", "/", &[("x-forwarded-for", chain)]).await.status,
+            gateway
+                .get(port, "shop.example.com", "/", &[("x-forwarded-for", chain)])
+                .await
+                .status,
             status,
             "{chain}"
         );
@@ -62,10 +71,19 @@ EnvoyFilter istio-system/balancer:
     for (setting, filter) in [(true, ""), (false, filter), (true, filter)] {
         let (mut gateway, port) = declared(json!({"proxy_protocol": setting})).await;
         gateway.apply(&http(&[policy, filter].concat())).await;
-        for (client, status) in [("192.0.2.1", "HTTP/1.1 200"), ("198.51.100.1", "HTTP/1.1 403")] {
+        for (client, status) in [
+            ("192.0.2.1", "HTTP/1.1 200"),
+            ("198.51.100.1", "HTTP/1.1 403"),
+        ] {
             let header = format!("PROXY TCP4 {client} 203.0.113.1 4000 80\r\n");
             assert_has(
-                &exchange(gateway.at(port), &header, "/", "x-forwarded-for: 192.0.2.2\r\n").await,
+                &exchange(
+                    gateway.at(port),
+                    &header,
+                    "/",
+                    "x-forwarded-for: 192.0.2.2\r\n",
+                )
+                .await,
                 status,
             );
         }
@@ -74,7 +92,10 @@ EnvoyFilter istio-system/balancer:
 
 #[tokio::test]
 async fn gateway_of_a_user_has_its_ports_and_policies_but_no_secrets_of_other_namespaces() {
-    let (mut gateway, port) = Gateway::start_as("edge", "default").await.with_services().await;
+    let (mut gateway, port) = Gateway::start_as("edge", "default")
+        .await
+        .with_services()
+        .await;
     gateway.translator = Translator::new(istio());
     let mut own = vec![pod(
         "gateway",
@@ -84,7 +105,8 @@ async fn gateway_of_a_user_has_its_ports_and_policies_but_no_secrets_of_other_na
     )];
     own[0]["metadata"]["annotations"] = json!({"inject.istio.io/templates": "gateway", "proxy.istio.io/config": "gatewayTopology: {numTrustedProxies: 1}"});
     own.extend(service("public", "None", ("http", 80), &[gateway.at(port)]));
-    own.iter_mut().for_each(|resource| resource["metadata"]["namespace"] = "edge".into());
+    own.iter_mut()
+        .for_each(|resource| resource["metadata"]["namespace"] = "edge".into());
     gateway.cluster.extend(own);
     let policy = "
 AuthorizationPolicy edge/blocked:
@@ -94,21 +116,40 @@ AuthorizationPolicy edge/blocked:
     gateway.apply(&http(policy)).await;
     for (client, expected) in [("192.0.2.1", "403"), ("192.0.2.2", "web")] {
         assert_eq!(
-            gateway.get(port, "shop.example.com", "/", &[("x-forwarded-for", client)]).await.pod(),
+            gateway
+                .get(
+                    port,
+                    "shop.example.com",
+                    "/",
+                    &[("x-forwarded-for", client)]
+                )
+                .await
+                .pod(),
             expected
         );
     }
-    let (translation, _) =
-        gateway.translate(&yaml(EDGE, &[&unused_port(), &"HTTPS", &"mode: SIMPLE, credentialName: shop"]));
-    assert_eq!(translation.ingresses.problems[0].message, "Secret edge/shop does not exist");
+    let (translation, _) = gateway.translate(&yaml(
+        EDGE,
+        &[
+            &unused_port(),
+            &"HTTPS",
+            &"mode: SIMPLE, credentialName: shop",
+        ],
+    ));
+    assert_eq!(
+        translation.ingresses.problems[0].message,
+        "Secret edge/shop does not exist"
+    );
     assert_eq!(translation.references.len(), 1);
 }
 
 #[tokio::test]
 async fn gateway_routes_by_verified_claims() {
     let (mut gateway, port) = declared(json!({})).await;
-    let (key, header) =
-        (EncodingKey::from_secret(b"a secret with at least 32 characters").unwrap(), Header::default());
+    let (key, header) = (
+        EncodingKey::from_secret(b"a secret with at least 32 characters").unwrap(),
+        Header::default(),
+    );
     let keys = json!({"keys": [Jwk::from_encoding_key(&key, header.alg).unwrap()]});
     let resources = "
 RequestAuthentication istio-system/tokens: {jwtRules: [{issuer: doorman, jwks: '$0'}]}
@@ -120,14 +161,24 @@ VirtualService shop:
     route: [{destination: {host: other}}]
   - match: [{withoutHeaders: {'@request.auth.claims[org][Teams]': {prefix: guest}}}]
     route: [{destination: {host: web}}]";
-    gateway.apply(&[http(""), yaml(resources, &[&keys])].concat()).await;
+    gateway
+        .apply(&[http(""), yaml(resources, &[&keys])].concat())
+        .await;
     for (team, expected) in [("pickers", "other"), ("packers", "web"), ("guests", "404")] {
-        let token =
-            jsonwebtoken::encode(&header, &json!({"iss": "doorman", "org": {"Teams": ["all", team]}}), &key)
-                .unwrap();
+        let token = jsonwebtoken::encode(
+            &header,
+            &json!({"iss": "doorman", "org": {"Teams": ["all", team]}}),
+            &key,
+        )
+        .unwrap();
         assert_eq!(
             gateway
-                .get(port, "shop.example.com", "/", &[("authorization", &format!("Bearer {token}"))])
+                .get(
+                    port,
+                    "shop.example.com",
+                    "/",
+                    &[("authorization", &format!("Bearer {token}"))]
+                )
                 .await
                 .pod(),
             expected

@@ -26,7 +26,10 @@ fn resources(text: &str, values: &[&dyn Display], more: &[Value]) -> Resources {
     let mut all = yaml(&[CLASSES, text].concat(), values);
     for resource in &mut all {
         if resource["kind"] == "GatewayClass" {
-            resource["metadata"].as_object_mut().unwrap().remove("namespace");
+            resource["metadata"]
+                .as_object_mut()
+                .unwrap()
+                .remove("namespace");
         } else if resource["kind"] == "Secret" {
             resource["stringData"] = resource["spec"].take();
         } else if resource["kind"] == "Service" {
@@ -37,12 +40,22 @@ fn resources(text: &str, values: &[&dyn Display], more: &[Value]) -> Resources {
 }
 
 fn in_namespace(namespace: &str, mut resources: Vec<Value>) -> Vec<Value> {
-    resources.iter_mut().for_each(|resource| resource["metadata"]["namespace"] = namespace.into());
+    resources
+        .iter_mut()
+        .for_each(|resource| resource["metadata"]["namespace"] = namespace.into());
     resources
 }
 
 fn web(namespace: &str, endpoint: &str) -> Vec<Value> {
-    in_namespace(namespace, service("web", "10.96.0.1", ("http", 80), &[endpoint.parse().unwrap()]))
+    in_namespace(
+        namespace,
+        service(
+            "web",
+            "10.96.0.1",
+            ("http", 80),
+            &[endpoint.parse().unwrap()],
+        ),
+    )
 }
 
 /// Whether the xDS server answers the Envoys with the service account `namespace/name`.
@@ -50,11 +63,23 @@ fn is_served(Translation { ir, .. }: &Translation, account: &str) -> bool {
     let (namespace, name) = account.split_once('/').unwrap();
     let role = ir.gateway_role("none/none", namespace, name);
     assert!(!matches!(role, Role::Ingress(None)), "{account}");
-    Proxy { ir, namespace: namespace.parse().ok().as_ref(), role }.has_secrets()
+    Proxy {
+        ir,
+        namespace: namespace.parse().ok().as_ref(),
+        role,
+    }
+    .has_secrets()
 }
 
 fn backends<'a>(translation: &'a Translation, gateway: &str) -> Vec<&'a Arc<Backend>> {
-    translation.ir.ingress(gateway).unwrap().backends.values().flatten().collect()
+    translation
+        .ir
+        .ingress(gateway)
+        .unwrap()
+        .backends
+        .values()
+        .flatten()
+        .collect()
 }
 
 /// The resources with a finding for this reason.
@@ -65,7 +90,10 @@ fn findings(
     reason: Reason,
 ) -> Vec<String> {
     let all = analysis::check(&resources.objects, inventory, settings);
-    all.iter().filter(|finding| finding.reason == reason).map(|finding| finding.key.to_string()).collect()
+    all.iter()
+        .filter(|finding| finding.reason == reason)
+        .map(|finding| finding.key.to_string())
+        .collect()
 }
 
 /// Gateways of both APIs in `shop`, and a waypoint, without references.
@@ -84,39 +112,78 @@ HTTPRoute team/web: {parentRefs: [{name: own}], rules: [{backendRefs: [{name: we
 fn unread_reference_holds_only_the_gateway_that_uses_it() {
     let set = "ListenerSet team/more: {parentRef: {name: own}, listeners: [{name: b, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: slow}]}}]}";
     let policy = "BackendTLSPolicy team/web: {targetRefs: [{group: '', kind: Service, name: web}], validation: {hostname: a.com, caCertificateRefs: [{group: '', kind: ConfigMap, name: slow}]}}";
-    let rule =
-        "DestinationRule team/web: {host: web, trafficPolicy: {tls: {mode: SIMPLE, credentialName: slow}}}";
+    let rule = "DestinationRule team/web: {host: web, trafficPolicy: {tls: {mode: SIMPLE, credentialName: slow}}}";
     for (fields, more, has_endpoints) in [
-        ("tls: {backend: {clientCertificateRef: {name: slow}}}", "", true),
-        ("infrastructure: {parametersRef: {group: '', kind: ConfigMap, name: slow}}", "", true),
+        (
+            "tls: {backend: {clientCertificateRef: {name: slow}}}",
+            "",
+            true,
+        ),
+        (
+            "infrastructure: {parametersRef: {group: '', kind: ConfigMap, name: slow}}",
+            "",
+            true,
+        ),
         ("allowedListeners: {namespaces: {from: Same}}", set, true),
         ("", policy, false),
         ("", rule, false),
     ] {
-        let all = resources(&[NEIGHBORS, OWN, more].concat(), &[&fields], &web("team", "10.1.0.1:80"));
+        let all = resources(
+            &[NEIGHBORS, OWN, more].concat(),
+            &[&fields],
+            &web("team", "10.1.0.1:80"),
+        );
         let translator = &mut Translator::new(settings());
         let unread = all.translate_once(translator, &clusterset().into());
         for neighbor in ["shop/edge-isthmus", "shop/way-isthmus", "shop/old"] {
             assert!(is_served(&unread, neighbor), "{neighbor} {fields}{more}");
         }
-        assert!(unread.ingresses.statuses.keys().any(|(_, key)| key.to_string() == "shop/edge"));
+        assert!(
+            unread
+                .ingresses
+                .statuses
+                .keys()
+                .any(|(_, key)| key.to_string() == "shop/edge")
+        );
         assert!(!is_served(&unread, "team/own-isthmus"), "{fields}{more}");
-        let endpoints = backends(&unread, "team/own-isthmus").into_iter().flat_map(|it| it.port.endpoints());
+        let endpoints = backends(&unread, "team/own-isthmus")
+            .into_iter()
+            .flat_map(|it| it.port.endpoints());
         assert_eq!(endpoints.count() > 0, has_endpoints, "{fields}{more}");
-        assert!(is_served(&all.translate(translator, clusterset()), "team/own-isthmus"), "{fields}{more}");
+        assert!(
+            is_served(&all.translate(translator, clusterset()), "team/own-isthmus"),
+            "{fields}{more}"
+        );
     }
 }
 
 #[test]
 fn unread_secret_holds_only_the_sidecars_that_use_it() {
     let rule = "DestinationRule team/web: {host: web, workloadSelector: {matchLabels: {app: a}}, trafficPolicy: {tls: {mode: SIMPLE, credentialName: slow}}}";
-    let pods = vec![pod("a", "app", "10.1.0.2", json!({"app": "a"})), pod("b", "app", "10.1.0.3", json!({}))];
-    let all = resources(rule, &[], &[web("team", "10.1.0.1:80"), in_namespace("team", pods)].concat());
-    let Translation { ir, .. } = &all.translate_once(&mut Translator::new(settings()), &clusterset().into());
+    let pods = vec![
+        pod("a", "app", "10.1.0.2", json!({"app": "a"})),
+        pod("b", "app", "10.1.0.3", json!({})),
+    ];
+    let all = resources(
+        rule,
+        &[],
+        &[web("team", "10.1.0.1:80"), in_namespace("team", pods)].concat(),
+    );
+    let Translation { ir, .. } =
+        &all.translate_once(&mut Translator::new(settings()), &clusterset().into());
     let namespace = "team".parse().ok();
-    let is_served =
-        |pod| Proxy { ir, namespace: namespace.as_ref(), role: ir.sidecar_role(pod, "app") }.has_secrets();
-    assert_eq!(["team/a", "team/b", "team/unknown"].map(is_served), [false, true, false]);
+    let is_served = |pod| {
+        Proxy {
+            ir,
+            namespace: namespace.as_ref(),
+            role: ir.sidecar_role(pod, "app"),
+        }
+        .has_secrets()
+    };
+    assert_eq!(
+        ["team/a", "team/b", "team/unknown"].map(is_served),
+        [false, true, false]
+    );
 }
 
 #[test]
@@ -131,14 +198,19 @@ Gateway shop/edge: {selector: {istio: ingressgateway}, servers: [{port: {number:
 Gateway team/own:
   selector: {istio: ingressgateway}
   servers: [{port: {number: 443, protocol: HTTPS}, hosts: ['*'], tls: {mode: SIMPLE, credentialName: $0}}]";
-    for (text, name) in
-        [(of_gateway_api, "shop/edge-isthmus"), (of_istio, "isthmus-system/istio-ingressgateway")]
-    {
+    for (text, name) in [
+        (of_gateway_api, "shop/edge-isthmus"),
+        (of_istio, "isthmus-system/istio-ingressgateway"),
+    ] {
         let text = format!("{text}\nSecret team/first: {{tls.crt: chain, tls.key: key}}");
         let translator = &mut Translator::new(settings());
         let describe = |translation: &Translation| {
             let listeners = &translation.ir.ingress(name).unwrap().listeners;
-            format!("{} {:?}", listeners.tcp.keys().next().unwrap(), listeners.certificates.keys())
+            format!(
+                "{} {:?}",
+                listeners.tcp.keys().next().unwrap(),
+                listeners.certificates.keys()
+            )
         };
         let first = resources(&text, &[&"first", &80], &[]).translate(translator, clusterset());
         assert_eq!(describe(&first), r#"80 ["team/first"]"#);
@@ -173,11 +245,18 @@ fn only_gateways_of_the_operator_run_in_the_system_namespace_and_have_the_priori
     ];
     let mut settings = settings();
     settings.ingress.priority_class = Some("critical".to_owned());
-    settings.ingress.shared_selectors.push([("app".to_owned(), "partners".to_owned())].into());
+    settings
+        .ingress
+        .shared_selectors
+        .push([("app".to_owned(), "partners".to_owned())].into());
     let all = || resources(&text.concat(), &[], &[]);
     let deployments = |settings: &MeshSettings| -> Vec<String> {
         let translation = all().translate(&mut Translator::new(settings.clone()), clusterset());
-        let pods = translation.ingresses.gateways.values().filter_map(|gateway| gateway.pods.as_ref());
+        let pods = translation
+            .ingresses
+            .gateways
+            .values()
+            .filter_map(|gateway| gateway.pods.as_ref());
         pods.map(|pods| {
             let ports: Vec<_> = pods.ports.iter().map(|(port, _)| port).collect();
             format!(
@@ -204,7 +283,10 @@ fn only_gateways_of_the_operator_run_in_the_system_namespace_and_have_the_priori
         ]
     );
     let in_files = |reason| findings(&all(), &Inventory::default(), &settings, reason);
-    assert_eq!(in_files(Reason::GatewayMoved), ["shop/old", "team/private", "team/same-selector"]);
+    assert_eq!(
+        in_files(Reason::GatewayMoved),
+        ["shop/old", "team/private", "team/same-selector"]
+    );
     assert_eq!(in_files(Reason::ServerConflict), [""; 0]);
 
     settings.semantics = Semantics::Istio;
@@ -222,7 +304,10 @@ fn moved_gateway_is_reported_while_its_earlier_pods_run() {
     };
     assert_eq!(moved(&all), [""; 0]);
     let labels = json!({"gateway.networking.k8s.io/gateway-name": "app_old", "app.kubernetes.io/managed-by": "isthmus-gateway"});
-    let earlier = in_namespace("isthmus-system", vec![pod("old", "old", "10.1.0.9", labels)]);
+    let earlier = in_namespace(
+        "isthmus-system",
+        vec![pod("old", "old", "10.1.0.9", labels)],
+    );
     all.mesh.pods_without_sidecar = Resources::decode(&earlier).mesh.pods;
     assert_eq!(moved(&all), ["shop/old"]);
 }
@@ -235,18 +320,40 @@ Gateway team/foreign:
   selector: {istio: door}
   servers: [{port: {number: 443, protocol: HTTPS}, hosts: ['*'], tls: {mode: SIMPLE, credentialName: private}}]
 Secret shop/private: {tls.crt: chain, tls.key: key}";
-    let mut door = pod("door", "door", "10.1.0.9", json!({"istio": "door", "isthmus.dev/gateway": "envoy"}));
+    let mut door = pod(
+        "door",
+        "door",
+        "10.1.0.9",
+        json!({"istio": "door", "isthmus.dev/gateway": "envoy"}),
+    );
     door["metadata"]["annotations"] = json!({"inject.istio.io/templates": "gateway"});
     let all = || resources(text, &[], &in_namespace("shop", vec![door.clone()]));
     for (settings, gateways, ports, certificates, moved) in [
-        (settings(), vec!["shop/door", "team/istio-door"], 1, 0, vec!["team/foreign"]),
+        (
+            settings(),
+            vec!["shop/door", "team/istio-door"],
+            1,
+            0,
+            vec!["team/foreign"],
+        ),
         (istio(), vec!["shop/door"], 2, 1, vec![]),
     ] {
         let translation = all().translate(&mut Translator::new(settings.clone()), clusterset());
         assert_eq!(Vec::from_iter(translation.ir.ingresses.keys()), gateways);
         let listeners = &translation.ir.ingress("shop/door").unwrap().listeners;
-        assert_eq!((listeners.tcp.len(), listeners.certificates.len()), (ports, certificates));
-        assert_eq!(findings(&all(), &Inventory::new(&translation), &settings, Reason::GatewayMoved), moved);
+        assert_eq!(
+            (listeners.tcp.len(), listeners.certificates.len()),
+            (ports, certificates)
+        );
+        assert_eq!(
+            findings(
+                &all(),
+                &Inventory::new(&translation),
+                &settings,
+                Reason::GatewayMoved
+            ),
+            moved
+        );
     }
 }
 
@@ -276,16 +383,26 @@ DestinationRule $0/web: {host: web.team.svc.cluster.local, trafficPolicy: {tls: 
             let translation = all().translate(&mut Translator::new(settings.clone()), clusterset());
             let of_sidecar = |namespace: &str| {
                 let namespace = namespace.parse().ok();
-                let view =
-                    translation.ir.for_client(Client { namespace: namespace.as_ref(), ..Client::UNKNOWN });
+                let view = translation.ir.for_client(Client {
+                    namespace: namespace.as_ref(),
+                    ..Client::UNKNOWN
+                });
                 loads_files(view.backends().next().unwrap())
             };
             let of_gateway = loads_files(backends(&translation, "shop/edge-isthmus")[0]);
-            assert_eq!([of_sidecar("team"), of_sidecar("shop"), of_gateway], expected, "{owner} {tls}");
-            let found =
-                |reason| !findings(&all(), &Inventory::new(&translation), &settings, reason).is_empty();
             assert_eq!(
-                (found(Reason::FileNotAllowed), found(Reason::InvalidCertificate)),
+                [of_sidecar("team"), of_sidecar("shop"), of_gateway],
+                expected,
+                "{owner} {tls}"
+            );
+            let found = |reason| {
+                !findings(&all(), &Inventory::new(&translation), &settings, reason).is_empty()
+            };
+            assert_eq!(
+                (
+                    found(Reason::FileNotAllowed),
+                    found(Reason::InvalidCertificate)
+                ),
                 (is_reported, !of_gateway)
             );
         }
@@ -298,14 +415,16 @@ fn no_kind_of_backend_reaches_the_admin_interface_of_a_shared_gateway() {
 Gateway shop/edge: {gatewayClassName: isthmus, listeners: [{name: a, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}
 HTTPRoute team/admin: {parentRefs: [{name: edge, namespace: shop}], rules: [{backendRefs: [{$0, port: 80}]}]}
 ";
-    let (host, local) = ("group: networking.istio.io, kind: Hostname, name: a.example.com", "name: web");
+    let (host, local) = (
+        "group: networking.istio.io, kind: Hostname, name: a.example.com",
+        "name: web",
+    );
     let entry = |port: u16, fields: &str| {
         format!(
             "ServiceEntry team/a: {{hosts: [a.example.com], ports: [{{number: 80, name: http, protocol: HTTP, targetPort: {port}}}], {fields}}}\n"
         )
     };
-    let passthrough =
-        "DestinationRule team/a: {host: a.example.com, trafficPolicy: {loadBalancer: {simple: PASSTHROUGH}}}";
+    let passthrough = "DestinationRule team/a: {host: a.example.com, trafficPolicy: {loadBalancer: {simple: PASSTHROUGH}}}";
     let (public, external_name) = (
         "resolution: STATIC, endpoints: [{address: 198.51.100.1}]",
         "Service team/web: {type: ExternalName, externalName: localhost, ports: [{port: 80, targetPort: 15000}]}",
@@ -324,8 +443,24 @@ HTTPRoute team/admin: {parentRefs: [{name: edge, namespace: shop}], rules: [{bac
             vec![],
             false,
         ),
-        (host, entry(15_000, "resolution: STATIC, endpoints: [{address: 127.0.0.1}]"), vec![], false),
-        (host, entry(80, "resolution: STATIC, endpoints: [{address: 'unix:///tmp/admin'}]"), vec![], false),
+        (
+            host,
+            entry(
+                15_000,
+                "resolution: STATIC, endpoints: [{address: 127.0.0.1}]",
+            ),
+            vec![],
+            false,
+        ),
+        (
+            host,
+            entry(
+                80,
+                "resolution: STATIC, endpoints: [{address: 'unix:///tmp/admin'}]",
+            ),
+            vec![],
+            false,
+        ),
         (host, entry(15_000, "resolution: NONE"), vec![], false),
         (host, entry(15_000, public) + passthrough, vec![], false),
         (local, external_name.to_owned(), vec![], false),
@@ -339,7 +474,9 @@ HTTPRoute team/admin: {parentRefs: [{name: edge, namespace: shop}], rules: [{bac
                 backend.discovery != Discovery::Static || backend.port.endpoints().count() > 0
             };
             assert_eq!(
-                backends(&translation, "shop/edge-isthmus").iter().any(has_target),
+                backends(&translation, "shop/edge-isthmus")
+                    .iter()
+                    .any(has_target),
                 is_reachable,
                 "{more} {slices:?}"
             );

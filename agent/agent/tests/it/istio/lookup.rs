@@ -7,11 +7,9 @@ use crate::support::resources::service;
 #[tokio::test]
 async fn destination_rule_comes_from_client_then_service_then_root_namespace() {
     let mut sidecar = sidecar().await;
-    for resource in sidecar
-        .cluster
-        .iter_mut()
-        .filter(|it| it["kind"] != "Pod" && it["metadata"]["name"].as_str().unwrap().starts_with("web"))
-    {
+    for resource in sidecar.cluster.iter_mut().filter(|it| {
+        it["kind"] != "Pod" && it["metadata"]["name"].as_str().unwrap().starts_with("web")
+    }) {
         resource["metadata"]["namespace"] = "shop".into();
     }
     let route = yaml(
@@ -27,28 +25,82 @@ async fn destination_rule_comes_from_client_then_service_then_root_namespace() {
     let root = rule("istio-system/all", "host: '*.local'", "v1");
     let of_service = rule("shop/web", "host: web", "v2");
     let selecting = |app| {
-        rule("demo/some", &format!("host: web.shop, workloadSelector: {{matchLabels: {{app: {app}}}}}"), "v3")
+        rule(
+            "demo/some",
+            &format!("host: web.shop, workloadSelector: {{matchLabels: {{app: {app}}}}}"),
+            "v3",
+        )
     };
     // The rules, and the pod with Istio's semantics and with ours.
     let cases = [
         (vec![root.clone()], "v1", "v1"),
-        (vec![root.clone(), rule("shop/all", "host: '*.shop.svc.cluster.local'", "v3")], "v3", "v3"),
+        (
+            vec![
+                root.clone(),
+                rule("shop/all", "host: '*.shop.svc.cluster.local'", "v3"),
+            ],
+            "v3",
+            "v3",
+        ),
         (vec![root.clone(), of_service.clone()], "v2", "v2"),
-        (vec![of_service.clone(), rule("demo/web", "host: '*.local'", "v3")], "v3", "v2"),
-        (vec![of_service.clone(), rule("other/web", "host: web.shop", "v3")], "v2", "v2"),
-        (vec![root.clone(), rule("shop/web", "host: web, exportTo: [.]", "v2")], "v1", "v2"),
-        (vec![root.clone(), rule("shop/web", "host: web, exportTo: [demo]", "v2")], "v2", "v2"),
+        (
+            vec![
+                of_service.clone(),
+                rule("demo/web", "host: '*.local'", "v3"),
+            ],
+            "v3",
+            "v2",
+        ),
+        (
+            vec![
+                of_service.clone(),
+                rule("other/web", "host: web.shop", "v3"),
+            ],
+            "v2",
+            "v2",
+        ),
+        (
+            vec![
+                root.clone(),
+                rule("shop/web", "host: web, exportTo: [.]", "v2"),
+            ],
+            "v1",
+            "v2",
+        ),
+        (
+            vec![
+                root.clone(),
+                rule("shop/web", "host: web, exportTo: [demo]", "v2"),
+            ],
+            "v2",
+            "v2",
+        ),
         (vec![of_service.clone(), selecting("client")], "v3", "v3"),
         (vec![of_service.clone(), selecting("other")], "v2", "v2"),
-        (vec![yaml("DestinationRule shop/first: {host: web}", &[]), of_service], "v2", "503"),
+        (
+            vec![
+                yaml("DestinationRule shop/first: {host: web}", &[]),
+                of_service,
+            ],
+            "v2",
+            "503",
+        ),
         (vec![rule("demo/web", "host: web.shop", "v3")], "v3", "503"),
     ];
     for semantics in [Semantics::Istio, Semantics::Isthmus] {
-        sidecar.translator = Translator::new(MeshSettings { semantics, ..istio() });
+        sidecar.translator = Translator::new(MeshSettings {
+            semantics,
+            ..istio()
+        });
         for (rules, of_istio, ours) in &cases {
             apply(&mut sidecar, &[route.clone(), rules.concat()].concat()).await;
             let expected = if semantics.is_istio() { of_istio } else { ours };
-            assert_eq!(pods(&sidecar, "web", &[]).await, *expected, "{semantics:?}: {}", json!(rules));
+            assert_eq!(
+                pods(&sidecar, "web", &[]).await,
+                *expected,
+                "{semantics:?}: {}",
+                json!(rules)
+            );
         }
     }
 }
@@ -65,12 +117,26 @@ async fn sidecar_follows_one_virtual_service_of_any_namespace() {
     for (routes, status) in [
         (vec![route("a/web", "*", 201)], 201),
         (vec![route("a/web", ".", 201)], 200),
-        (vec![route("a/web", "*", 201), route("b/web", "*", 202)], 201),
-        (vec![route("a/web", "*", 201), route("b/web", "demo", 202)], 202),
-        (vec![route("a/web", "*", 201), route("demo/web", "*", 202)], 202),
+        (
+            vec![route("a/web", "*", 201), route("b/web", "*", 202)],
+            201,
+        ),
+        (
+            vec![route("a/web", "*", 201), route("b/web", "demo", 202)],
+            202,
+        ),
+        (
+            vec![route("a/web", "*", 201), route("demo/web", "*", 202)],
+            202,
+        ),
     ] {
         apply(&mut sidecar, &routes.concat()).await;
-        assert_eq!(sidecar.get("web", "/").await.status, status, "{}", json!(routes));
+        assert_eq!(
+            sidecar.get("web", "/").await.status,
+            status,
+            "{}",
+            json!(routes)
+        );
     }
     sidecar.translator = Translator::new(settings());
     apply(&mut sidecar, &route("a/web", "*", 201)).await;
@@ -93,21 +159,41 @@ VirtualService web:
       request: {set: {x-copy: '%REQ(x-user)% 5%%', x-start: 't=%START_TIME(%s.%3f)%', x-peer: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%'}}
     route: [{destination: {host: web}}]";
     apply(&mut sidecar, &yaml(route, &[])).await;
-    let request = sidecar.send("GET", "web", "/books/7", &[("x-user", "ana")]).await.request();
-    assert_eq!([&request["path"], &request["headers"]["x-copy"]], ["//7", "ana 5%"]);
-    assert_eq!(sidecar.get("web", "/robots.txt").await.headers["cache-control"], "no-store");
+    let request = sidecar
+        .send("GET", "web", "/books/7", &[("x-user", "ana")])
+        .await
+        .request();
+    assert_eq!(
+        [&request["path"], &request["headers"]["x-copy"]],
+        ["//7", "ana 5%"]
+    );
+    assert_eq!(
+        sidecar.get("web", "/robots.txt").await.headers["cache-control"],
+        "no-store"
+    );
 }
 
 #[tokio::test]
 async fn routes_apply_to_the_pods_of_a_headless_service() {
     let mut sidecar = sidecar().await;
-    sidecar.cluster.extend(service("db", "None", ("http", PORT), &[(OUTSIDE, PORT).into()]));
+    sidecar.cluster.extend(service(
+        "db",
+        "None",
+        ("http", PORT),
+        &[(OUTSIDE, PORT).into()],
+    ));
     apply(
         &mut sidecar,
-        &yaml("VirtualService db: {hosts: [db], http: [{route: [{destination: {host: web}}]}]}", &[]),
+        &yaml(
+            "VirtualService db: {hosts: [db], http: [{route: [{destination: {host: web}}]}]}",
+            &[],
+        ),
     )
     .await;
-    assert_eq!(pods(&sidecar, "outside", &[("host", "db-0.db")]).await, "v1 v2 v3");
+    assert_eq!(
+        pods(&sidecar, "outside", &[("host", "db-0.db")]).await,
+        "v1 v2 v3"
+    );
 }
 
 #[tokio::test]
@@ -115,11 +201,16 @@ async fn cluster_local_name_reaches_other_clusters_only_on_request() {
     let mut sidecar = sidecar().await;
     sidecar.add_service("shop", &[("local", "v1")]).await;
     sidecar.add_import("shop", "exported").await;
-    sidecar.translator = Translator::new(MeshSettings { cluster_local_failover: true, ..istio() });
+    sidecar.translator = Translator::new(MeshSettings {
+        cluster_local_failover: true,
+        ..istio()
+    });
     apply(&mut sidecar, &[]).await;
     assert_eq!(pods(&sidecar, "shop", &[]).await, "local");
 
-    sidecar.cluster.retain(|resource| resource["metadata"]["name"] != "shop-0");
+    sidecar
+        .cluster
+        .retain(|resource| resource["metadata"]["name"] != "shop-0");
     apply(&mut sidecar, &[]).await;
     assert_has(&sidecar.get("shop", "/").await.body, "west");
 

@@ -38,21 +38,49 @@ async fn is_limited(server: SocketAddr) -> bool {
     for path in ["/rare", "/", "/"] {
         assert_has(&exchange(server, "", path, "").await, "HTTP/1.1 200");
     }
-    exchange(server, "", "/rare", "").await.starts_with("HTTP/1.1 429")
+    exchange(server, "", "/rare", "")
+        .await
+        .starts_with("HTTP/1.1 429")
 }
 
 #[tokio::test]
 async fn routes_of_a_gateway_match_by_host_port_and_rule() {
     let (mut gateway, port) = declared(json!({})).await;
-    let edge = yaml(&EDGE.replace("[{route:", "[{name: all, route:"), &[&80, &"HTTP", &""]);
+    let edge = yaml(
+        &EDGE.replace("[{route:", "[{name: all, route:"),
+        &[&80, &"HTTP", &""],
+    );
     for (apply_to, host, actions, expected) in [
         ("VIRTUAL_HOST", "name: ''", BY_HEADER, true),
-        ("VIRTUAL_HOST", "name: 'other.example.com:80'", BY_HEADER, false),
-        ("VIRTUAL_HOST", "name: 'shop.example.com:81'", BY_HEADER, false),
-        ("HTTP_ROUTE", "name: 'shop.example.com:80', route: {name: all}", BY_REGEX, true),
+        (
+            "VIRTUAL_HOST",
+            "name: 'other.example.com:80'",
+            BY_HEADER,
+            false,
+        ),
+        (
+            "VIRTUAL_HOST",
+            "name: 'shop.example.com:81'",
+            BY_HEADER,
+            false,
+        ),
+        (
+            "HTTP_ROUTE",
+            "name: 'shop.example.com:80', route: {name: all}",
+            BY_REGEX,
+            true,
+        ),
         ("HTTP_ROUTE", "route: {name: other}", BY_REGEX, false),
     ] {
-        gateway.apply(&[edge.clone(), yaml(LIMIT, &[&"GATEWAY", &apply_to, &host, &actions])].concat()).await;
+        gateway
+            .apply(
+                &[
+                    edge.clone(),
+                    yaml(LIMIT, &[&"GATEWAY", &apply_to, &host, &actions]),
+                ]
+                .concat(),
+            )
+            .await;
         assert_eq!(is_limited(gateway.at(port)).await, expected, "{host}");
     }
 }
@@ -61,9 +89,23 @@ async fn routes_of_a_gateway_match_by_host_port_and_rule() {
 async fn rejected_patch_of_routes_does_not_block_new_routes() {
     let (mut gateway, port) = declared(json!({})).await;
     let edge = yaml(EDGE, &[&80, &"HTTP", &""]);
-    let invalid = yaml(LIMIT, &[&"GATEWAY", &"VIRTUAL_HOST", &"", &"rate_limits: [{actions: 1}]"]);
+    let invalid = yaml(
+        LIMIT,
+        &[
+            &"GATEWAY",
+            &"VIRTUAL_HOST",
+            &"",
+            &"rate_limits: [{actions: 1}]",
+        ],
+    );
     let (_, sequence) = gateway.translate(&[edge, invalid].concat());
-    let status = within_deadline(gateway.agent.status.wait_applied(&gateway.envoy.node, sequence)).await;
+    let status = within_deadline(
+        gateway
+            .agent
+            .status
+            .wait_applied(&gateway.envoy.node, sequence),
+    )
+    .await;
     assert_has(&format!("{:?}", status.last_error), "istio-system/limit[1]");
     gateway.envoy.wait_ready(1).await;
     assert!(!is_limited(gateway.at(port)).await);
@@ -76,7 +118,14 @@ async fn inbound_route_gets_a_limit() {
     sidecar.cluster.extend(yaml(INGRESS, &[&application]));
     for (port, expected) in [(9080, false), (15_006, true)] {
         let host = format!("name: 'inbound|http|{port}'");
-        apply(&mut sidecar, &yaml(LIMIT, &[&"SIDECAR_INBOUND", &"HTTP_ROUTE", &host, &BY_REGEX])).await;
+        apply(
+            &mut sidecar,
+            &yaml(
+                LIMIT,
+                &[&"SIDECAR_INBOUND", &"HTTP_ROUTE", &host, &BY_REGEX],
+            ),
+        )
+        .await;
         assert_eq!(is_limited((sidecar.pod, 15_006).into()).await, expected);
     }
 }
@@ -103,6 +152,13 @@ EnvoyFilter istio-system/check:
         load_assignment: {endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {protocol: TCP, address: $0, port_value: $1}}}}]}]}";
     let mut sidecar = sidecar().await;
     let checker = sidecar.start_pod("checker").await;
-    apply(&mut sidecar, &yaml(filter, &[&checker.ip(), &checker.port()])).await;
-    assert_has(&exchange(sidecar.address("web"), "", "/429", "").await, "HTTP/1.1 429");
+    apply(
+        &mut sidecar,
+        &yaml(filter, &[&checker.ip(), &checker.port()]),
+    )
+    .await;
+    assert_has(
+        &exchange(sidecar.address("web"), "", "/429", "").await,
+        "HTTP/1.1 429",
+    );
 }

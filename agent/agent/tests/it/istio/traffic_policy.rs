@@ -22,8 +22,10 @@ DestinationRule store:
     }
     // The kernel shows the keepalive timer as kind 2, in hundredths of a second. The default is 30 s.
     federation_kit::testing::eventually(crate::support::DEADLINE, async || {
-        let (sockets, peer) =
-            (std::fs::read_to_string("/proc/net/tcp").unwrap(), format!(":{:04X}", backend.port));
+        let (sockets, peer) = (
+            std::fs::read_to_string("/proc/net/tcp").unwrap(),
+            format!(":{:04X}", backend.port),
+        );
         let sockets = sockets
             .lines()
             .map(|line| Vec::from_iter(line.split_whitespace()))
@@ -45,22 +47,40 @@ async fn tcp_timeouts_close_only_the_connections_of_their_service() {
     }
     apply(&mut sidecar, &[]).await;
     let mut open = TcpStream::connect(sidecar.address("other")).await.unwrap();
-    open.write_all(b"GET / HTTP/1.1\r\nhost: other\r\n").await.unwrap();
-    let rule =
-        "DestinationRule limited: {host: limited, trafficPolicy: {connectionPool: {tcp: {$0: 50ms}}}, $1}";
+    open.write_all(b"GET / HTTP/1.1\r\nhost: other\r\n")
+        .await
+        .unwrap();
+    let rule = "DestinationRule limited: {host: limited, trafficPolicy: {connectionPool: {tcp: {$0: 50ms}}}, $1}";
     for (field, scope, stat, count) in [
         ("idleTimeout", "", "idle_timeout", 1),
-        ("maxConnectionDuration", "", "max_downstream_connection_duration", 1),
-        ("idleTimeout", "workloadSelector: {matchLabels: {app: client}}", "idle_timeout", 2),
+        (
+            "maxConnectionDuration",
+            "",
+            "max_downstream_connection_duration",
+            1,
+        ),
+        (
+            "idleTimeout",
+            "workloadSelector: {matchLabels: {app: client}}",
+            "idle_timeout",
+            2,
+        ),
     ] {
         apply(&mut sidecar, &yaml(rule, &[&field, &scope])).await;
-        let mut silent = TcpStream::connect(sidecar.address("limited")).await.unwrap();
+        let mut silent = TcpStream::connect(sidecar.address("limited"))
+            .await
+            .unwrap();
         let _ = within_deadline(silent.read_to_end(&mut Vec::new())).await;
-        sidecar.envoy.wait_stat(&format!("tcp.outbound.{stat}"), count).await;
+        sidecar
+            .envoy
+            .wait_stat(&format!("tcp.outbound.{stat}"), count)
+            .await;
     }
     open.write_all(b"connection: close\r\n\r\n").await.unwrap();
     let mut response = String::new();
-    within_deadline(open.read_to_string(&mut response)).await.unwrap();
+    within_deadline(open.read_to_string(&mut response))
+        .await
+        .unwrap();
     assert_has(&response, "HTTP/1.1 200");
 }
 
@@ -74,7 +94,10 @@ DestinationRule store:
   host: store
   trafficPolicy: {connectionPool: {http: {http2KeepAlive: {interval: 50ms, timeout: 50ms}}}}";
     apply(&mut sidecar, &yaml(rule, &[])).await;
-    assert_has(&exchange(sidecar.address("store"), "", "/", "").await, "connection termination");
+    assert_has(
+        &exchange(sidecar.address("store"), "", "/", "").await,
+        "connection termination",
+    );
 }
 
 #[tokio::test]
@@ -89,21 +112,30 @@ DestinationRule store: {host: store, trafficPolicy: {retryBudget: {percent: 1, m
     let fail_next_request = async || {
         let (mut stream, _) = within_deadline(server.accept()).await.unwrap();
         within_deadline(stream.read_u8()).await.unwrap();
-        stream.write_all(b"HTTP/1.1 500 \r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+        stream
+            .write_all(b"HTTP/1.1 500 \r\nconnection: close\r\ncontent-length: 0\r\n\r\n")
+            .await
+            .unwrap();
         stream
     };
     let _first = tokio::spawn(exchange(sidecar.address("store"), "", "/", ""));
     let _failed = fail_next_request().await;
     // The server responds to no retry.
     let _retry = within_deadline(server.accept()).await.unwrap();
-    let (second, _) = tokio::join!(exchange(sidecar.address("store"), "", "/", ""), fail_next_request());
+    let (second, _) = tokio::join!(
+        exchange(sidecar.address("store"), "", "/", ""),
+        fail_next_request()
+    );
     assert_has(&second, "HTTP/1.1 500");
 }
 
 #[tokio::test]
 async fn passthrough_keeps_the_address_of_the_client() {
     let mut sidecar = sidecar().await;
-    let (backend, listed) = (Backend::start("backend").await, sidecar.start_pod("listed").await);
+    let (backend, listed) = (
+        Backend::start("backend").await,
+        sidecar.start_pod("listed").await,
+    );
     let resources = "
 ServiceEntry api:
   hosts: [shop.example.com]
@@ -111,8 +143,15 @@ ServiceEntry api:
   resolution: STATIC
   endpoints: [{address: $1}]
 DestinationRule api: {host: shop.example.com, trafficPolicy: {loadBalancer: {simple: PASSTHROUGH}}}";
-    apply(&mut sidecar, &yaml(resources, &[&backend.port, &listed.ip()])).await;
-    assert_has(&exchange(sidecar.address("outside"), "", "/address", "").await, &OUTSIDE.to_string());
+    apply(
+        &mut sidecar,
+        &yaml(resources, &[&backend.port, &listed.ip()]),
+    )
+    .await;
+    assert_has(
+        &exchange(sidecar.address("outside"), "", "/address", "").await,
+        &OUTSIDE.to_string(),
+    );
 }
 
 #[tokio::test]
@@ -133,19 +172,48 @@ DestinationRule web:
 #[tokio::test]
 async fn locality_settings_prefer_the_zone_of_the_client() {
     let mut sidecar = sidecar().await;
-    let locality = ClusterLocality { network: "east".parse().unwrap(), region: None, zone: "a".parse().ok() };
+    let locality = ClusterLocality {
+        network: "east".parse().unwrap(),
+        region: None,
+        zone: "a".parse().ok(),
+    };
     sidecar.gateways.localities = std::sync::Arc::new([("east".parse().unwrap(), locality)].into());
-    for slice in sidecar.cluster.iter_mut().filter(|resource| resource["kind"] == "EndpointSlice") {
-        slice["endpoints"][0]["zone"] = if slice["metadata"]["name"] == "web-1" { "a" } else { "b" }.into();
+    for slice in sidecar
+        .cluster
+        .iter_mut()
+        .filter(|resource| resource["kind"] == "EndpointSlice")
+    {
+        slice["endpoints"][0]["zone"] = if slice["metadata"]["name"] == "web-1" {
+            "a"
+        } else {
+            "b"
+        }
+        .into();
     }
     for (policy, expected) in [
         ("loadBalancer: {zoneAwareLbSetting: {enabled: true}}", "v2"),
-        ("loadBalancer: {localityLbSetting: {enabled: false}}, outlierDetection: {}", "v1 v2 v3"),
-        ("loadBalancer: {localityLbSetting: {enabled: true}}, outlierDetection: {}", "v2"),
-        ("loadBalancer: {localityLbSetting: {enabled: true}}", "v1 v2 v3"),
+        (
+            "loadBalancer: {localityLbSetting: {enabled: false}}, outlierDetection: {}",
+            "v1 v2 v3",
+        ),
+        (
+            "loadBalancer: {localityLbSetting: {enabled: true}}, outlierDetection: {}",
+            "v2",
+        ),
+        (
+            "loadBalancer: {localityLbSetting: {enabled: true}}",
+            "v1 v2 v3",
+        ),
         ("outlierDetection: {}", "v2"),
     ] {
-        apply(&mut sidecar, &yaml("DestinationRule web: {host: web, trafficPolicy: {$0}}", &[&policy])).await;
+        apply(
+            &mut sidecar,
+            &yaml(
+                "DestinationRule web: {host: web, trafficPolicy: {$0}}",
+                &[&policy],
+            ),
+        )
+        .await;
         assert_eq!(pods(&sidecar, "web", &[]).await, expected, "{policy}");
     }
 }

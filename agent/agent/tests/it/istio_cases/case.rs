@@ -80,7 +80,10 @@ pub struct Request {
 impl Case {
     pub fn parse(node: &Node) -> Result<Self> {
         let mut fields = node.to_json();
-        fields.as_object_mut().context("a case is a map")?.remove("resources");
+        fields
+            .as_object_mut()
+            .context("a case is a map")?
+            .remove("resources");
         let mut case: Self = serde_json::from_value(fields)?;
         if let Some(resources) = node.get("resources") {
             case.resources = parse_resources(resources)?;
@@ -102,23 +105,42 @@ pub fn parse_resources(map: &Node) -> Result<Vec<Value>> {
     let keys = jwks().replace('"', "\\\"");
     let mut resources = Vec::new();
     for (index, title) in map.keys().into_iter().enumerate() {
-        let (kind, name) = title.split_once(' ').with_context(|| format!("{title:?} is not `Kind name`"))?;
+        let (kind, name) = title
+            .split_once(' ')
+            .with_context(|| format!("{title:?} is not `Kind name`"))?;
         let (namespace, name) = name.split_once('/').unwrap_or(("demo", name));
-        let mut spec: Value =
-            map.get(title).unwrap().to_json().to_string().replace("$JWKS", &keys).parse()?;
+        let mut spec: Value = map
+            .get(title)
+            .unwrap()
+            .to_json()
+            .to_string()
+            .replace("$JWKS", &keys)
+            .parse()?;
         let created = format!("2025-01-01T00:{:02}:{:02}Z", index / 60, index % 60);
-        let mut metadata = json!({"namespace": namespace, "name": name, "creationTimestamp": created});
-        if let Some(more) = spec.as_object_mut().and_then(|spec| spec.remove("metadata")) {
+        let mut metadata =
+            json!({"namespace": namespace, "name": name, "creationTimestamp": created});
+        if let Some(more) = spec
+            .as_object_mut()
+            .and_then(|spec| spec.remove("metadata"))
+        {
             json_patch::merge(&mut metadata, &more);
         }
         let has_servers = spec.get("servers").is_some();
         let mut apis = KINDS.iter().map(|it| &it.resource);
-        let api =
-            apis.find(|api| api.kind == kind && (kind != "Gateway" || api.is_of_istio() == has_servers));
+        let api = apis.find(|api| {
+            api.kind == kind && (kind != "Gateway" || api.is_of_istio() == has_servers)
+        });
         let version = api.map_or_else(|| "v1".to_owned(), |api| api.api_version(api.versions[0]));
         let has_spec = !["ConfigMap", "EndpointSlice", "Secret"].contains(&kind);
-        let mut resource = if has_spec { json!({"spec": spec}) } else { spec };
-        json_patch::merge(&mut resource, &json!({"apiVersion": version, "kind": kind, "metadata": metadata}));
+        let mut resource = if has_spec {
+            json!({"spec": spec})
+        } else {
+            spec
+        };
+        json_patch::merge(
+            &mut resource,
+            &json!({"apiVersion": version, "kind": kind, "metadata": metadata}),
+        );
         resources.push(resource);
     }
     Ok(resources)
@@ -126,10 +148,15 @@ pub fn parse_resources(map: &Node) -> Result<Vec<Value>> {
 
 /// A scalar without quotes.
 pub fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// The items of a list, or one scalar.
 pub fn texts(value: &Value) -> Vec<String> {
-    value.as_array().map_or_else(|| vec![text(value)], |items| items.iter().map(text).collect())
+    value.as_array().map_or_else(
+        || vec![text(value)],
+        |items| items.iter().map(text).collect(),
+    )
 }

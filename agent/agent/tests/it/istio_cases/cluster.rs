@@ -54,9 +54,13 @@ impl Cluster {
     pub async fn start(topology: Topology) -> Self {
         let mesh = Mesh::start().await;
         let (credentials, log) = (Credentials::new(&mesh.east), Log::default());
-        let machines = topology.hosts.iter().filter(|(_, host)| host.namespace.is_none());
-        let names: Vec<_> =
-            machines.map(|(name, host)| format!("{} {name}.example.com\n", host.addresses[0])).collect();
+        let machines = topology
+            .hosts
+            .iter()
+            .filter(|(_, host)| host.namespace.is_none());
+        let names: Vec<_> = machines
+            .map(|(name, host)| format!("{} {name}.example.com\n", host.addresses[0]))
+            .collect();
         let files = [
             ("hosts", names.concat() + "127.0.0.1 localhost\n"),
             ("resolv.conf", "nameserver 127.0.0.1\n".to_owned()),
@@ -77,11 +81,26 @@ impl Cluster {
             processes.push(process);
         }
         let envoys = BTreeMap::new();
-        Self { topology, credentials, networks, log, envoys, mesh, settings: None, sequence: 0, processes }
+        Self {
+            topology,
+            credentials,
+            networks,
+            log,
+            envoys,
+            mesh,
+            settings: None,
+            sequence: 0,
+            processes,
+        }
     }
 
     /// Replaces all resources, and waits until no Envoy uses the previous configuration.
-    pub async fn apply(&mut self, case: &Case, resources: &[Value], settings: MeshSettings) -> Result<()> {
+    pub async fn apply(
+        &mut self,
+        case: &Case,
+        resources: &[Value],
+        settings: MeshSettings,
+    ) -> Result<()> {
         if self.settings.as_ref() != Some(&case.settings) {
             self.mesh.translator = Translator::new(settings);
             self.settings = Some(case.settings.clone());
@@ -90,25 +109,41 @@ impl Cluster {
         let decoded = self.decode(resources)?;
         let translation = decoded.translate(&mut self.mesh.translator, self.mesh.gateways.clone());
         self.sequence += 1;
-        self.mesh.sender.set(Arc::clone(&translation.ir), self.sequence, Instant::now());
+        self.mesh
+            .sender
+            .set(Arc::clone(&translation.ir), self.sequence, Instant::now());
         self.start_envoys(case);
         for envoy in self.envoys.values() {
             let rejected = before.get(&envoy.node).map_or(0, |status| status.rejected);
             if let Some(problem) = self.wait_applied(envoy, rejected).await.problem() {
-                bail!("the Envoy of {} rejects its configuration: {problem}", envoy.node);
+                bail!(
+                    "the Envoy of {} rejects its configuration: {problem}",
+                    envoy.node
+                );
             }
         }
         Ok(())
     }
 
     fn decode(&self, resources: &[Value]) -> Result<Resources> {
-        let derived = [self.credentials.secrets(), self.topology.derived_resources(resources)].concat();
-        let decoded = catch_unwind(AssertUnwindSafe(|| Resources::decode(derived.iter().chain(resources))));
-        let mut all =
-            decoded.map_err(|panic| anyhow!("invalid resource: {:?}", panic.downcast_ref::<String>()))?;
+        let derived = [
+            self.credentials.secrets(),
+            self.topology.derived_resources(resources),
+        ]
+        .concat();
+        let decoded = catch_unwind(AssertUnwindSafe(|| {
+            Resources::decode(derived.iter().chain(resources))
+        }));
+        let mut all = decoded
+            .map_err(|panic| anyhow!("invalid resource: {:?}", panic.downcast_ref::<String>()))?;
         for (key, pod) in std::mem::take(&mut all.mesh.pods) {
-            let has_sidecar = self.topology.hosts[&key.name.to_string()].proxy == Some(Proxy::Sidecar);
-            let pods = if has_sidecar { &mut all.mesh.pods } else { &mut all.mesh.pods_without_sidecar };
+            let has_sidecar =
+                self.topology.hosts[&key.name.to_string()].proxy == Some(Proxy::Sidecar);
+            let pods = if has_sidecar {
+                &mut all.mesh.pods
+            } else {
+                &mut all.mesh.pods_without_sidecar
+            };
             pods.insert(key, pod);
         }
         Ok(all)
@@ -116,10 +151,18 @@ impl Cluster {
 
     fn start_envoys(&mut self, case: &Case) {
         for (name, host) in &self.topology.hosts {
-            let (Some(proxy), Some(namespace)) = (host.proxy, &host.namespace) else { continue };
+            let (Some(proxy), Some(namespace)) = (host.proxy, &host.namespace) else {
+                continue;
+            };
             let is_used = match proxy {
-                Proxy::Sidecar => case.requests.iter().any(|request| request.sender() == name.as_str()),
-                Proxy::Gateway => case.resources.iter().any(|resource| resource["kind"] == "Gateway"),
+                Proxy::Sidecar => case
+                    .requests
+                    .iter()
+                    .any(|request| request.sender() == name.as_str()),
+                Proxy::Gateway => case
+                    .resources
+                    .iter()
+                    .any(|resource| resource["kind"] == "Gateway"),
             };
             if self.envoys.contains_key(name) || (host.on_demand && !is_used) {
                 continue;
@@ -134,14 +177,27 @@ impl Cluster {
             // The capture rules leave this port alone.
             let admin = (host.addresses[0], METRICS_PORT).into();
             let node = format!("{namespace}/{name}");
-            let envoy = Envoy::spawn_in_pod(&self.networks[name], admin, &self.mesh.agent.dir, &node, meta);
+            let envoy = Envoy::spawn_in_pod(
+                &self.networks[name],
+                admin,
+                &self.mesh.agent.dir,
+                &node,
+                meta,
+            );
             self.envoys.insert(name.clone(), envoy);
         }
     }
 
     /// Waits until an Envoy uses only the last configuration, or has rejected more than `rejected` responses.
     async fn wait_applied(&self, envoy: &Envoy, rejected: u64) -> NodeStatus {
-        let status = || self.mesh.agent.status.nodes().remove(&envoy.node).unwrap_or_default();
+        let status = || {
+            self.mesh
+                .agent
+                .status
+                .nodes()
+                .remove(&envoy.node)
+                .unwrap_or_default()
+        };
         let is_applied = || {
             let status = status();
             status.synced && status.applied_sequence == self.sequence
@@ -153,21 +209,35 @@ impl Cluster {
                 || (is_applied() && envoy.is_settled().await && is_applied())
         };
         let waited = eventually(DEADLINE, is_done).await;
-        assert!(waited.is_ok(), "{} does not apply its configuration: {:?}", envoy.node, status());
+        assert!(
+            waited.is_ok(),
+            "{} does not apply its configuration: {:?}",
+            envoy.node,
+            status()
+        );
         status()
     }
 }
 
 async fn create_network(host: &Host) -> (Network, Child) {
-    let process =
-        Command::new("unshare").args(["--net", "sleep", "infinity"]).kill_on_drop(true).spawn().unwrap();
+    let process = Command::new("unshare")
+        .args(["--net", "sleep", "infinity"])
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
     let pid = process.id().unwrap();
-    let has_namespace = async || std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap() == "sleep\n";
+    let has_namespace =
+        async || std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap() == "sleep\n";
     eventually(DEADLINE, has_namespace).await.unwrap();
     let network = Network::at(format!("/proc/{pid}/ns/net").into()).unwrap();
-    shell(&format!("ip link add name to-{pid} up master pods type veth peer eth0 netns {pid}"));
-    let addresses: Vec<_> =
-        host.addresses.iter().map(|address| format!("address add {address}/32 dev eth0")).collect();
+    shell(&format!(
+        "ip link add name to-{pid} up master pods type veth peer eth0 netns {pid}"
+    ));
+    let addresses: Vec<_> = host
+        .addresses
+        .iter()
+        .map(|address| format!("address add {address}/32 dev eth0"))
+        .collect();
     let script = format!(
         "ip -batch - <<END\nlink set lo up\nlink set eth0 up\n{}\nroute add default dev eth0\nEND",
         addresses.join("\n")
@@ -176,7 +246,9 @@ async fn create_network(host: &Host) -> (Network, Child) {
     if host.proxy == Some(Proxy::Sidecar) {
         let options = PodOptions::parse(&BTreeMap::new()).unwrap();
         // The application and Envoy have the same user here.
-        network.nft(&capture::rules(&options, POD_GROUP).replace("skuid", "skgid")).unwrap();
+        network
+            .nft(&capture::rules(&options, POD_GROUP).replace("skuid", "skgid"))
+            .unwrap();
     }
     (network, process)
 }

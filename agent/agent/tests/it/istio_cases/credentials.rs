@@ -33,16 +33,37 @@ impl Credentials {
         let certificates = BTreeMap::from([
             ("shop", (ca.issue("shop.example.com"), ca.pem())),
             ("wildcard", (ca.issue("*.example.com"), ca.pem())),
-            ("partner", (ca.issue_to(Some("partner"), &["partner.example.com"]), ca.pem())),
-            ("untrusted", (other.issue_to(Some("untrusted"), &["partner.example.com"]), other.pem())),
+            (
+                "partner",
+                (
+                    ca.issue_to(Some("partner"), &["partner.example.com"]),
+                    ca.pem(),
+                ),
+            ),
+            (
+                "untrusted",
+                (
+                    other.issue_to(Some("untrusted"), &["partner.example.com"]),
+                    other.pem(),
+                ),
+            ),
         ]);
-        let own = ca.issue_to(Some("server"), &["*.example.com", "*.demo.svc.cluster.local"]);
-        let clients =
-            WebPkiClientVerifier::builder(ca.roots().into()).allow_unauthenticated().build().unwrap();
+        let own = ca.issue_to(
+            Some("server"),
+            &["*.example.com", "*.demo.svc.cluster.local"],
+        );
+        let clients = WebPkiClientVerifier::builder(ca.roots().into())
+            .allow_unauthenticated()
+            .build()
+            .unwrap();
         let server = ServerConfig::builder().with_client_cert_verifier(clients);
         let mut server = server.with_single_cert(chain(&own), key(&own)).unwrap();
         server.alpn_protocols = protocols(&["h2", "http/1.1"]);
-        Self { server: Arc::new(server), certificates, mesh: Ca(Arc::clone(&mesh.0)) }
+        Self {
+            server: Arc::new(server),
+            certificates,
+            mesh: Ca(Arc::clone(&mesh.0)),
+        }
     }
 
     pub fn secrets(&self) -> Vec<Value> {
@@ -61,7 +82,8 @@ impl Credentials {
     /// The name of the Secret with a certificate.
     pub fn secret_with(&self, leaf: &CertificateDer<'_>) -> Option<&'static str> {
         let mut all = self.certificates.iter();
-        all.find(|(_, (certificate, _))| chain(certificate)[0][..] == leaf[..]).map(|(name, _)| *name)
+        all.find(|(_, (certificate, _))| chain(certificate)[0][..] == leaf[..])
+            .map(|(name, _)| *name)
     }
 
     /// A client that accepts any server. It offers `alpn`, unless the request names other protocols.
@@ -71,12 +93,16 @@ impl Credentials {
         } else {
             ClientConfig::builder()
         };
-        let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAll));
+        let builder = builder
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(AcceptAll));
         let mut config = match request.certificate.as_deref() {
             None => builder.with_no_client_auth(),
             Some(id) if id.starts_with("spiffe://") => {
                 let identity = self.mesh.identity(id);
-                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity.certified_key())))
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(
+                    identity.certified_key(),
+                )))
             }
             Some(name) => {
                 let (own, _) = self.certificates.get(name).context("unknown certificate")?;
@@ -148,6 +174,8 @@ impl ServerCertVerifier for AcceptAll {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms.supported_schemes()
+        rustls::crypto::aws_lc_rs::default_provider()
+            .signature_verification_algorithms
+            .supported_schemes()
     }
 }

@@ -26,21 +26,36 @@ pub async fn check(cluster: &Cluster, resources: &[Value], request: &Request) ->
         Some(statuses) => texts(statuses).into_iter().collect(),
         None => BTreeSet::from([if request.closed { CLOSED } else { "200" }.to_owned()]),
     };
-    let count = request.count.unwrap_or(if request.sticky { STICKY_REQUESTS } else { 1 });
+    let count = request
+        .count
+        .unwrap_or(if request.sticky { STICKY_REQUESTS } else { 1 });
     let first_record = cluster.log.lock().unwrap().len();
     let (mut statuses, mut pods) = (BTreeSet::<String>::new(), BTreeSet::<String>::new());
     for sent in 1..=count.max(MAX_REQUESTS) {
-        match tokio::time::timeout(TIMEOUT, client.send()).await.context("no response")? {
+        match tokio::time::timeout(TIMEOUT, client.send())
+            .await
+            .context("no response")?
+        {
             Err(error) => {
-                ensure!(expected.contains(CLOSED), "the connection is closed: {error:#}");
+                ensure!(
+                    expected.contains(CLOSED),
+                    "the connection is closed: {error:#}"
+                );
                 statuses.insert(CLOSED.to_owned());
             }
             Ok(answer) => {
                 let (status, response) = (answer.status.to_string(), answer.to_json());
-                let seen = answer.record.map(|record| cluster.log.lock().unwrap()[record].clone());
+                let seen = answer
+                    .record
+                    .map(|record| cluster.log.lock().unwrap()[record].clone());
                 let pod = seen.as_ref().map(|seen| text(&seen["pod"]));
-                let origin = pod.clone().unwrap_or_else(|| format!("Envoy, {}", response["body"]));
-                ensure!(expected.contains(&status), "status {status} ({origin}), expected {expected:?}");
+                let origin = pod
+                    .clone()
+                    .unwrap_or_else(|| format!("Envoy, {}", response["body"]));
+                ensure!(
+                    expected.contains(&status),
+                    "status {status} ({origin}), expected {expected:?}"
+                );
                 if let Some(allowed) = &request.pods {
                     let is_allowed = pod.as_ref().is_none_or(|pod| allowed.contains(pod));
                     ensure!(is_allowed, "{origin} responds, expected {allowed:?}");
@@ -53,13 +68,22 @@ pub async fn check(cluster: &Cluster, resources: &[Value], request: &Request) ->
                 pods.extend(pod);
             }
         }
-        if sent >= count && statuses == expected && request.pods.as_ref().is_none_or(|all| *all == pods) {
+        if sent >= count
+            && statuses == expected
+            && request.pods.as_ref().is_none_or(|all| *all == pods)
+        {
             break;
         }
     }
     ensure!(statuses == expected, "only the statuses {statuses:?} occur");
-    ensure!(request.pods.as_ref().is_none_or(|all| *all == pods), "only {pods:?} respond");
-    ensure!(!request.sticky || pods.len() == 1, "{pods:?} respond, expected one");
+    ensure!(
+        request.pods.as_ref().is_none_or(|all| *all == pods),
+        "only {pods:?} respond"
+    );
+    ensure!(
+        !request.sticky || pods.len() == 1,
+        "{pods:?} respond, expected one"
+    );
 
     let received = |pod: &str| {
         let log = cluster.log.lock().unwrap();
@@ -68,19 +92,32 @@ pub async fn check(cluster: &Cluster, resources: &[Value], request: &Request) ->
             .filter(|seen| seen["pod"] == pod && seen["path"] == client.path.as_str())
             .count()
     };
-    let have_arrived = async || request.received.iter().all(|(pod, count)| received(pod.as_str()) >= *count);
+    let have_arrived = async || {
+        request
+            .received
+            .iter()
+            .all(|(pod, count)| received(pod.as_str()) >= *count)
+    };
     let _reported_below = eventually(TIMEOUT, have_arrived).await;
     for (pod, count) in &request.received {
         let actual = received(pod.as_str());
-        ensure!(actual == *count, "{pod} received {actual} requests, expected {count}");
+        ensure!(
+            actual == *count,
+            "{pod} received {actual} requests, expected {count}"
+        );
     }
     Ok(())
 }
 
 fn check_patterns(name: &str, patterns: &BTreeMap<String, Value>, actual: &Value) -> Result<()> {
     for (key, pattern) in patterns {
-        let value = actual.get(key).with_context(|| format!("{name} has no key {key}"))?;
-        ensure!(is_match(pattern, value), "{name}.{key} is {value}, expected {pattern}");
+        let value = actual
+            .get(key)
+            .with_context(|| format!("{name} has no key {key}"))?;
+        ensure!(
+            is_match(pattern, value),
+            "{name}.{key} is {value}, expected {pattern}"
+        );
     }
     Ok(())
 }
@@ -91,7 +128,10 @@ fn is_match(pattern: &Value, actual: &Value) -> bool {
         Value::Object(patterns) => patterns.iter().all(|(key, pattern)| match key.as_str() {
             "not" => !is_match(pattern, actual),
             "contains" => {
-                !actual.is_null() && texts(pattern).iter().all(|part| text(actual).contains(part.as_str()))
+                !actual.is_null()
+                    && texts(pattern)
+                        .iter()
+                        .all(|part| text(actual).contains(part.as_str()))
             }
             header => is_match(pattern, &actual[header.to_lowercase()]),
         }),

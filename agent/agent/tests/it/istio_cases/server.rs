@@ -54,7 +54,11 @@ pub struct Server {
 
 impl Server {
     pub fn new(host: &str, log: &Log, credentials: &Credentials) -> Self {
-        Self { host: host.to_owned(), log: Arc::clone(log), tls: Arc::clone(&credentials.server).into() }
+        Self {
+            host: host.to_owned(),
+            log: Arc::clone(log),
+            tls: Arc::clone(&credentials.server).into(),
+        }
     }
 
     pub fn start(&self, network: &Network) {
@@ -79,7 +83,9 @@ impl Server {
         });
         let mut stream = BufReader::new(stream);
         if port == GREETING_PORT {
-            return self.send_line(BufReader::new(Either::Left(stream)), seen).await;
+            return self
+                .send_line(BufReader::new(Either::Left(stream)), seen)
+                .await;
         }
         let proxy = read_proxy_header(&mut stream).await?;
         seen["proxy"] = json!(proxy);
@@ -94,11 +100,13 @@ impl Server {
         if !contains(stream.fill_buf().await?, b" HTTP/") {
             return self.send_line(stream, seen).await;
         }
-        let router =
-            Router::new().fallback(move |request: Request| self.clone().respond(seen.clone(), port, request));
+        let router = Router::new()
+            .fallback(move |request: Request| self.clone().respond(seen.clone(), port, request));
         let server = auto::Builder::new(TokioExecutor::new());
         // Fails if Envoy closes the connection.
-        let _ = server.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)).await;
+        let _ = server
+            .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
+            .await;
         Ok(())
     }
 
@@ -118,7 +126,9 @@ impl Server {
 
     async fn respond(self, mut seen: Value, port: u16, request: Request) -> Response<Body> {
         let (head, body) = request.into_parts();
-        let body = axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default();
+        let body = axum::body::to_bytes(body, usize::MAX)
+            .await
+            .unwrap_or_default();
         let headers = header_texts(&head.headers);
         let authority = head.uri.authority().map(ToString::to_string);
         seen["protocol"] = json!(format!("{:?}", head.version));
@@ -134,18 +144,31 @@ impl Server {
         if port == GRPC_AUTHORIZER_PORT {
             // A `CheckResponse` with the code OK or PERMISSION_DENIED.
             let code = if contains(&body, b"let-me-in") { 0 } else { 7 };
-            return grpc(Response::builder(), "application/grpc", vec![0, 0, 0, 0, 4, 0x0a, 2, 8, code]);
+            return grpc(
+                Response::builder(),
+                "application/grpc",
+                vec![0, 0, 0, 0, 4, 0x0a, 2, 8, code],
+            );
         }
         let query = head.uri.query().unwrap_or_default();
-        let mut parameters: Vec<(&str, &str)> =
-            query.split('&').filter_map(|it| it.split_once('=')).collect();
-        if parameters.iter().any(|(name, value)| *name == "only" && *value != self.host.as_str()) {
+        let mut parameters: Vec<(&str, &str)> = query
+            .split('&')
+            .filter_map(|it| it.split_once('='))
+            .collect();
+        if parameters
+            .iter()
+            .any(|(name, value)| *name == "only" && *value != self.host.as_str())
+        {
             parameters.clear();
         }
-        let delay =
-            parameters.iter().find(|(name, _)| *name == "delay").and_then(|(_, value)| value.parse().ok());
+        let delay = parameters
+            .iter()
+            .find(|(name, _)| *name == "delay")
+            .and_then(|(_, value)| value.parse().ok());
         if let Some(millis) = delay {
-            let _ = tokio::time::timeout(Duration::from_millis(millis), std::future::pending::<()>()).await;
+            let _ =
+                tokio::time::timeout(Duration::from_millis(millis), std::future::pending::<()>())
+                    .await;
         }
         let mut response = Response::builder().header(RECORD, record);
         for (name, value) in parameters {
@@ -155,7 +178,10 @@ impl Server {
                 _ => response,
             };
         }
-        match headers.get("content-type").filter(|kind| kind.starts_with("application/grpc")) {
+        match headers
+            .get("content-type")
+            .filter(|kind| kind.starts_with("application/grpc"))
+        {
             Some(kind) => grpc(response, kind, vec![0; 5]),
             None => response
                 .header("content-type", "application/json")
@@ -169,10 +195,21 @@ impl Server {
 async fn read_proxy_header(stream: &mut BufReader<TcpStream>) -> io::Result<Option<String>> {
     let first = stream.fill_buf().await?.to_vec();
     let (length, header) = if first.starts_with(b"PROXY ") {
-        let length = first.iter().position(|byte| *byte == b'\n').map_or(first.len(), |end| end + 1);
-        (length, String::from_utf8_lossy(&first[..length]).trim_end().to_owned())
+        let length = first
+            .iter()
+            .position(|byte| *byte == b'\n')
+            .map_or(first.len(), |end| end + 1);
+        (
+            length,
+            String::from_utf8_lossy(&first[..length])
+                .trim_end()
+                .to_owned(),
+        )
     } else if first.starts_with(b"\r\n\r\n\0\r\nQUIT\n") {
-        (16 + usize::from(u16::from_be_bytes([first[14], first[15]])), "v2".to_owned())
+        (
+            16 + usize::from(u16::from_be_bytes([first[14], first[15]])),
+            "v2".to_owned(),
+        )
     } else {
         return Ok(None);
     };
@@ -187,21 +224,34 @@ fn authorize(path: &str, headers: &BTreeMap<String, String>) -> Response<Body> {
     for (name, value) in headers {
         response = response.header(format!("x-got-{name}"), value.as_str());
     }
-    if headers.get("cookie").is_some_and(|cookies| cookies.contains("session=ana")) {
-        response = response.header("authorization", format!("Bearer {}", token(&json!({}), false)));
+    if headers
+        .get("cookie")
+        .is_some_and(|cookies| cookies.contains("session=ana"))
+    {
+        response = response.header(
+            "authorization",
+            format!("Bearer {}", token(&json!({}), false)),
+        );
     } else if headers.get("x-user").is_none_or(|user| user != "ana") {
         return response.status(403).body(Body::from("denied")).unwrap();
     }
-    response.header("x-login-user", "ana").body(Body::empty()).unwrap()
+    response
+        .header("x-login-user", "ana")
+        .body(Body::empty())
+        .unwrap()
 }
 
 /// A successful gRPC response with one frame.
 fn grpc(response: Builder, content_type: &str, frame: Vec<u8>) -> Response<Body> {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
-    let frames = [Frame::data(Bytes::from(frame)), Frame::trailers(trailers)].map(Ok::<_, Infallible>);
+    let frames =
+        [Frame::data(Bytes::from(frame)), Frame::trailers(trailers)].map(Ok::<_, Infallible>);
     let body = Body::new(StreamBody::new(futures::stream::iter(frames)));
-    response.header("content-type", content_type).body(body).unwrap()
+    response
+        .header("content-type", content_type)
+        .body(body)
+        .unwrap()
 }
 
 fn contains(bytes: &[u8], part: &[u8]) -> bool {
@@ -212,8 +262,11 @@ fn contains(bytes: &[u8], part: &[u8]) -> bool {
 pub fn header_texts(headers: &HeaderMap) -> BTreeMap<String, String> {
     let mut texts = BTreeMap::new();
     for name in headers.keys() {
-        let values: Vec<_> =
-            headers.get_all(name).iter().map(|it| String::from_utf8_lossy(it.as_bytes())).collect();
+        let values: Vec<_> = headers
+            .get_all(name)
+            .iter()
+            .map(|it| String::from_utf8_lossy(it.as_bytes()))
+            .collect();
         texts.insert(name.to_string(), values.join(","));
     }
     texts

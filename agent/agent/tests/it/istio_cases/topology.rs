@@ -54,26 +54,45 @@ pub enum Proxy {
 
 impl Host {
     pub fn account(&self) -> &str {
-        self.account.as_deref().unwrap_or_else(|| self.labels["app"].as_str())
+        self.account
+            .as_deref()
+            .unwrap_or_else(|| self.labels["app"].as_str())
     }
 
     fn is_selected_by(&self, service: &Value) -> bool {
-        let Some(selector) = service["spec"]["selector"].as_object() else { return false };
+        let Some(selector) = service["spec"]["selector"].as_object() else {
+            return false;
+        };
         self.namespace.as_deref() == service["metadata"]["namespace"].as_str()
-            && selector.iter().all(|(name, value)| self.labels.get(name) == Some(&text(value)))
+            && selector
+                .iter()
+                .all(|(name, value)| self.labels.get(name) == Some(&text(value)))
     }
 }
 
 impl Topology {
     pub fn parse(document: &Node) -> Self {
         let topology: Self = serde_json::from_value(document.to_json()).unwrap();
-        Self { resources: parse_resources(document.get("resources").unwrap()).unwrap(), ..topology }
+        Self {
+            resources: parse_resources(document.get("resources").unwrap()).unwrap(),
+            ..topology
+        }
     }
 
     /// The resources of the topology and of a case.
     pub fn resources_with(&self, added: &[Value]) -> Vec<Value> {
-        let id = |it: &Value| [&it["kind"], &it["metadata"]["namespace"], &it["metadata"]["name"]].map(text);
-        let kept = self.resources.iter().filter(|resource| added.iter().all(|it| id(it) != id(resource)));
+        let id = |it: &Value| {
+            [
+                &it["kind"],
+                &it["metadata"]["namespace"],
+                &it["metadata"]["name"],
+            ]
+            .map(text)
+        };
+        let kept = self
+            .resources
+            .iter()
+            .filter(|resource| added.iter().all(|it| id(it) != id(resource)));
         kept.chain(added).cloned().collect()
     }
 
@@ -83,25 +102,37 @@ impl Topology {
             json_patch::merge(&mut settings, patch);
         }
         let file = format!("{AGENT}sidecars = {}", inline_toml(&settings));
-        let config = Config::parse(Path::new("settings"), &file).map_err(|problem| anyhow!("{problem:?}"))?;
-        config.mesh_settings().context("the settings disable the mesh")
+        let config = Config::parse(Path::new("settings"), &file)
+            .map_err(|problem| anyhow!("{problem:?}"))?;
+        config
+            .mesh_settings()
+            .context("the settings disable the mesh")
     }
 
     /// The pods, and an EndpointSlice for each Service with a selector.
     pub fn derived_resources(&self, resources: &[Value]) -> Vec<Value> {
         let mut derived = Vec::new();
-        for (name, host) in self.hosts.iter().filter(|(_, host)| host.namespace.is_some()) {
+        for (name, host) in self
+            .hosts
+            .iter()
+            .filter(|(_, host)| host.namespace.is_some())
+        {
             let mut resource = pod(name, host.account(), host.addresses[0], json!(host.labels));
             resource["metadata"]["namespace"] = json!(host.namespace);
             derived.push(resource);
         }
-        for service in
-            resources.iter().filter(|it| it["kind"] == "Service" && it["spec"]["selector"].is_object())
+        for service in resources
+            .iter()
+            .filter(|it| it["kind"] == "Service" && it["spec"]["selector"].is_object())
         {
-            let pods = self.hosts.values().filter(|host| host.is_selected_by(service));
-            let endpoints: Vec<Value> = pods.map(|host| json!({"addresses": host.addresses})).collect();
-            let target =
-                |port: &Value| json!({"name": port["name"], "port": target_port(port), "protocol": "TCP"});
+            let pods = self
+                .hosts
+                .values()
+                .filter(|host| host.is_selected_by(service));
+            let endpoints: Vec<Value> = pods
+                .map(|host| json!({"addresses": host.addresses}))
+                .collect();
+            let target = |port: &Value| json!({"name": port["name"], "port": target_port(port), "protocol": "TCP"});
             let targets: Vec<Value> = ports(service).map(target).collect();
             let mut metadata = service["metadata"].clone();
             metadata["labels"] = json!({"kubernetes.io/service-name": service["metadata"]["name"]});
@@ -124,15 +155,28 @@ impl Topology {
             if let Some(target) = service["spec"]["externalName"].as_str() {
                 return self.resolve(resources, from, target, port);
             }
-            let first =
-                self.hosts.values().find(|host| host.is_selected_by(service)).map(|pod| pod.addresses[0]);
-            let target = ports(service).find(|it| it["port"] == port).map(target_port);
-            return match (text(&service["spec"]["clusterIP"]).parse::<IpAddr>(), first, target) {
+            let first = self
+                .hosts
+                .values()
+                .find(|host| host.is_selected_by(service))
+                .map(|pod| pod.addresses[0]);
+            let target = ports(service)
+                .find(|it| it["port"] == port)
+                .map(target_port);
+            return match (
+                text(&service["spec"]["clusterIP"]).parse::<IpAddr>(),
+                first,
+                target,
+            ) {
                 (Ok(_), Some(first), Some(target)) if client.proxy != Some(Proxy::Sidecar) => {
                     (first, target).into()
                 }
                 (Ok(address), ..) => (address, port).into(),
-                (Err(_), ..) => (first.unwrap_or_else(|| self.hosts["external"].addresses[0]), port).into(),
+                (Err(_), ..) => (
+                    first.unwrap_or_else(|| self.hosts["external"].addresses[0]),
+                    port,
+                )
+                    .into(),
             };
         }
         let (label, domain) = name.split_once('.').unwrap_or((name.as_str(), ""));
@@ -151,10 +195,15 @@ impl Topology {
 }
 
 fn find_service<'a>(resources: &'a [Value], client: &Host, name: &str) -> Option<&'a Value> {
-    let name = name.trim_end_matches(".cluster.local").trim_end_matches(".svc");
+    let name = name
+        .trim_end_matches(".cluster.local")
+        .trim_end_matches(".svc");
     let (name, namespaces) = match name.split_once('.') {
         Some((name, namespace)) => (name, [namespace; 2]),
-        None => (name, [client.namespace.as_deref().unwrap_or("demo"), "demo"]),
+        None => (
+            name,
+            [client.namespace.as_deref().unwrap_or("demo"), "demo"],
+        ),
     };
     namespaces.into_iter().find_map(|namespace| {
         resources.iter().find(|it| {
@@ -166,21 +215,32 @@ fn find_service<'a>(resources: &'a [Value], client: &Host, name: &str) -> Option
 }
 
 fn ports(service: &Value) -> std::slice::Iter<'_, Value> {
-    service["spec"]["ports"].as_array().map(Vec::as_slice).unwrap_or_default().iter()
+    service["spec"]["ports"]
+        .as_array()
+        .map(Vec::as_slice)
+        .unwrap_or_default()
+        .iter()
 }
 
 fn target_port(port: &Value) -> u16 {
-    text(port.get("targetPort").unwrap_or_else(|| &port["port"])).parse().expect("a target port is a number")
+    text(port.get("targetPort").unwrap_or_else(|| &port["port"]))
+        .parse()
+        .expect("a target port is a number")
 }
 
 fn inline_toml(value: &Value) -> String {
     match value {
         Value::Object(table) => {
-            let entries: Vec<_> =
-                table.iter().map(|(key, value)| format!("{key:?} = {}", inline_toml(value))).collect();
+            let entries: Vec<_> = table
+                .iter()
+                .map(|(key, value)| format!("{key:?} = {}", inline_toml(value)))
+                .collect();
             format!("{{{}}}", entries.join(", "))
         }
-        Value::Array(items) => format!("[{}]", items.iter().map(inline_toml).collect::<Vec<_>>().join(", ")),
+        Value::Array(items) => format!(
+            "[{}]",
+            items.iter().map(inline_toml).collect::<Vec<_>>().join(", ")
+        ),
         scalar => scalar.to_string(),
     }
 }

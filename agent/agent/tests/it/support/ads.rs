@@ -25,14 +25,18 @@ use tonic::{Request, Response, Status, Streaming};
 use super::envoy::Envoy;
 use super::{socket, within_deadline};
 
-type Channels = (Streaming<DeltaDiscoveryRequest>, mpsc::UnboundedSender<DeltaDiscoveryResponse>);
+type Channels = (
+    Streaming<DeltaDiscoveryRequest>,
+    mpsc::UnboundedSender<DeltaDiscoveryResponse>,
+);
 
 struct Service(mpsc::UnboundedSender<Channels>);
 
 #[tonic::async_trait]
 impl AggregatedDiscoveryService for Service {
     type StreamAggregatedResourcesStream = BoxStream<'static, Result<DiscoveryResponse, Status>>;
-    type DeltaAggregatedResourcesStream = BoxStream<'static, Result<DeltaDiscoveryResponse, Status>>;
+    type DeltaAggregatedResourcesStream =
+        BoxStream<'static, Result<DeltaDiscoveryResponse, Status>>;
 
     async fn stream_aggregated_resources(
         &self,
@@ -47,7 +51,9 @@ impl AggregatedDiscoveryService for Service {
     ) -> Result<Response<Self::DeltaAggregatedResourcesStream>, Status> {
         let (responses, receiver) = mpsc::unbounded_channel();
         self.0.send((request.into_inner(), responses)).unwrap();
-        Ok(Response::new(UnboundedReceiverStream::new(receiver).map(Ok).boxed()))
+        Ok(Response::new(
+            UnboundedReceiverStream::new(receiver).map(Ok).boxed(),
+        ))
     }
 }
 
@@ -64,13 +70,28 @@ pub struct AdsStream<S> {
 impl<S: Session<Request = DeltaDiscoveryRequest, Response = DeltaDiscoveryResponse>> AdsStream<S> {
     /// Starts a server and an Envoy, and waits for its stream.
     pub async fn start(snapshot: Snapshot) -> Self {
-        let (dir, (sender, mut streams)) = (tempfile::tempdir().unwrap(), mpsc::unbounded_channel());
-        let server = Server::builder().add_service(AggregatedDiscoveryServiceServer::new(Service(sender)));
+        let (dir, (sender, mut streams)) =
+            (tempfile::tempdir().unwrap(), mpsc::unbounded_channel());
+        let server =
+            Server::builder().add_service(AggregatedDiscoveryServiceServer::new(Service(sender)));
         tokio::spawn(server.serve_with_incoming(LocalIncoming::bind(&socket(&dir)).await.unwrap()));
         let no_stats = |bootstrap: &mut Value| bootstrap["stats_sinks"] = Value::Array(Vec::new());
-        let envoy = Envoy::spawn(no_stats, &dir, "envoy", XdsProtocol::Delta, NodeMeta::default()).await;
+        let envoy = Envoy::spawn(
+            no_stats,
+            &dir,
+            "envoy",
+            XdsProtocol::Delta,
+            NodeMeta::default(),
+        )
+        .await;
         let channels = within_deadline(streams.recv()).await.unwrap();
-        Self { envoy, session: S::new(Arc::new(snapshot)), sent: BTreeSet::new(), channels, _dir: dir }
+        Self {
+            envoy,
+            session: S::new(Arc::new(snapshot)),
+            sent: BTreeSet::new(),
+            channels,
+            _dir: dir,
+        }
     }
 
     pub fn set(&mut self, snapshot: Snapshot) {
@@ -80,15 +101,24 @@ impl<S: Session<Request = DeltaDiscoveryRequest, Response = DeltaDiscoveryRespon
 
     /// Handles the next request of Envoy.
     pub async fn step(&mut self) -> Option<Acknowledgement> {
-        let outcome =
-            self.session.on_request(within_deadline(self.channels.0.message()).await.unwrap().unwrap());
+        let outcome = self.session.on_request(
+            within_deadline(self.channels.0.message())
+                .await
+                .unwrap()
+                .unwrap(),
+        );
         self.send(outcome.responses);
         outcome.acknowledgement
     }
 
     fn send(&mut self, responses: Vec<DeltaDiscoveryResponse>) {
         for response in responses {
-            self.sent.extend(response.resources.iter().map(|resource| resource.version.clone()));
+            self.sent.extend(
+                response
+                    .resources
+                    .iter()
+                    .map(|resource| resource.version.clone()),
+            );
             self.channels.1.send(response).unwrap();
         }
     }

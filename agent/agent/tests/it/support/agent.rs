@@ -44,7 +44,11 @@ pub fn write_token(path: &Path, federation: &Federation, cluster: &str) {
 
 /// The state of the export `demo/echo` on the status page.
 pub fn export_state(page: &Value) -> Option<&str> {
-    page["exports"].as_array()?.iter().find(|export| export["service"] == "demo/echo")?["state"].as_str()
+    page["exports"]
+        .as_array()?
+        .iter()
+        .find(|export| export["service"] == "demo/echo")?["state"]
+        .as_str()
 }
 
 /// A running agent.
@@ -68,7 +72,12 @@ impl RunningAgent {
         };
         // A debug build has a copy of this large future on the stack for each start in a test.
         match Box::pin(started).await {
-            Ok((status, addresses)) => Ok(Self { status, addresses, trigger, process }),
+            Ok((status, addresses)) => Ok(Self {
+                status,
+                addresses,
+                trigger,
+                process,
+            }),
             Err(failure) => {
                 let tasks = process.tasks.clone();
                 drop(process);
@@ -81,9 +90,16 @@ impl RunningAgent {
 
     /// Waits until the status page meets a condition, and returns it.
     pub async fn wait_status(&self, expected: &str, condition: impl Fn(&Value) -> bool) -> Value {
-        let page =
-            eventually(DEADLINE, async || Some(self.status.render()).filter(|page| condition(page))).await;
-        page.unwrap_or_else(|_| panic!("expected status: {expected}, but it is {:#}", self.status.render()))
+        let page = eventually(DEADLINE, async || {
+            Some(self.status.render()).filter(|page| condition(page))
+        })
+        .await;
+        page.unwrap_or_else(|_| {
+            panic!(
+                "expected status: {expected}, but it is {:#}",
+                self.status.render()
+            )
+        })
     }
 
     pub async fn stop(self) {

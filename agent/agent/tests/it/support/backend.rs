@@ -54,14 +54,22 @@ pub async fn serve(
 ) {
     use axum::routing::any;
     let router = Router::new()
-        .route("/version", any(|version: Version| async move { format!("{version:?}") }))
+        .route(
+            "/version",
+            any(|version: Version| async move { format!("{version:?}") }),
+        )
         .route("/address", any(move || async move { address.to_string() }))
-        .route("/size", any(|body: Bytes| async move { body.len().to_string() }))
+        .route(
+            "/size",
+            any(|body: Bytes| async move { body.len().to_string() }),
+        )
         .fallback(any(move || async move { name }))
         .layer(axum::extract::DefaultBodyLimit::disable());
     let server = auto::Builder::new(TokioExecutor::new());
     // Fails if Envoy closes the connection.
-    let _ = server.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)).await;
+    let _ = server
+        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
+        .await;
 }
 
 /// Forwards connections to `server`, until `silent` is cancelled. After that, all connections stay open, and nothing is

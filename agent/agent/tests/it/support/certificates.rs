@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use agent_policy::Certificate;
-use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
+};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -20,7 +22,10 @@ impl WebCa {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
         let pem = params.self_signed(&key).unwrap().pem();
-        Self { pem, issuer: Issuer::new(params, key) }
+        Self {
+            pem,
+            issuer: Issuer::new(params, key),
+        }
     }
 
     /// Its certificate.
@@ -44,12 +49,18 @@ impl WebCa {
             params.distinguished_name.push(DnType::CommonName, name);
         }
         let chain = params.signed_by(&key, &self.issuer).unwrap().pem();
-        Arc::new(Certificate { chain, key: key.serialize_pem() })
+        Arc::new(Certificate {
+            chain,
+            key: key.serialize_pem(),
+        })
     }
 
     /// A client certificate, and the revocation list that has it.
     pub fn issue_revoked(&self) -> (Arc<Certificate>, String) {
-        let (key, serial_number) = (KeyPair::generate().unwrap(), rcgen::SerialNumber::from(7_u64));
+        let (key, serial_number) = (
+            KeyPair::generate().unwrap(),
+            rcgen::SerialNumber::from(7_u64),
+        );
         let mut params = CertificateParams::new(vec!["revoked.example.com".to_owned()]).unwrap();
         params.distinguished_name = DistinguishedName::new();
         params.serial_number = Some(serial_number.clone());
@@ -70,7 +81,13 @@ impl WebCa {
             key_identifier_method: rcgen::KeyIdMethod::Sha256,
         };
         let list = list.signed_by(&self.issuer).unwrap().pem().unwrap();
-        (Arc::new(Certificate { chain, key: key.serialize_pem() }), list)
+        (
+            Arc::new(Certificate {
+                chain,
+                key: key.serialize_pem(),
+            }),
+            list,
+        )
     }
 
     /// A client that trusts this CA, and has a certificate or none.
@@ -87,8 +104,12 @@ impl WebCa {
     /// A server that requires a client certificate of this CA.
     pub fn mutual_server(&self, own: &Certificate) -> ServerConfig {
         let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(self.pem().as_bytes()).unwrap()).unwrap();
-        let clients = rustls::server::WebPkiClientVerifier::builder(roots.into()).build().unwrap();
+        roots
+            .add(CertificateDer::from_pem_slice(self.pem().as_bytes()).unwrap())
+            .unwrap();
+        let clients = rustls::server::WebPkiClientVerifier::builder(roots.into())
+            .build()
+            .unwrap();
         ServerConfig::builder()
             .with_client_cert_verifier(clients)
             .with_cert_resolver(server(own, &[]).cert_resolver)
@@ -97,12 +118,16 @@ impl WebCa {
     /// A client that only has TLS 1.2.
     pub fn old_client(&self) -> ClientConfig {
         let config = ClientConfig::builder_with_protocol_versions(&[&rustls::version::TLS12]);
-        config.with_root_certificates(self.roots()).with_no_client_auth()
+        config
+            .with_root_certificates(self.roots())
+            .with_no_client_auth()
     }
 
     pub fn roots(&self) -> RootCertStore {
         let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(self.pem.as_bytes()).unwrap()).unwrap();
+        roots
+            .add(CertificateDer::from_pem_slice(self.pem.as_bytes()).unwrap())
+            .unwrap();
         roots
     }
 }
@@ -120,7 +145,9 @@ pub fn protocols(names: &[&str]) -> Vec<Vec<u8>> {
 }
 
 pub fn chain(certificate: &Certificate) -> Vec<CertificateDer<'static>> {
-    CertificateDer::pem_slice_iter(certificate.chain.as_bytes()).map(Result::unwrap).collect()
+    CertificateDer::pem_slice_iter(certificate.chain.as_bytes())
+        .map(Result::unwrap)
+        .collect()
 }
 
 pub fn key(certificate: &Certificate) -> PrivateKeyDer<'static> {

@@ -22,13 +22,29 @@ pub const POD_GROUP: u32 = 1_337;
 
 /// The path in `ISTHMUS_ENVOY`, or the one where `make setup` installs Envoy.
 fn binary() -> PathBuf {
-    let var = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let var = |name| {
+        std::env::var_os(name)
+            .filter(|value| !value.is_empty())
+            .map(PathBuf::from)
+    };
     let path = var("ISTHMUS_ENVOY").unwrap_or_else(|| {
-        let cache = || Some(var("XDG_CACHE_HOME").unwrap_or(var("HOME")?.join(".cache")).join("isthmus"));
-        let cache = var("ISTHMUS_CACHE").or_else(cache).expect("HOME, or ISTHMUS_CACHE, is set");
+        let cache = || {
+            Some(
+                var("XDG_CACHE_HOME")
+                    .unwrap_or(var("HOME")?.join(".cache"))
+                    .join("isthmus"),
+            )
+        };
+        let cache = var("ISTHMUS_CACHE")
+            .or_else(cache)
+            .expect("HOME, or ISTHMUS_CACHE, is set");
         cache.join("envoy-1.40.0").join("envoy")
     });
-    assert!(path.is_file(), "no Envoy at {}: run `make setup`, or set ISTHMUS_ENVOY", path.display());
+    assert!(
+        path.is_file(),
+        "no Envoy at {}: run `make setup`, or set ISTHMUS_ENVOY",
+        path.display()
+    );
     path
 }
 
@@ -64,7 +80,11 @@ fn command(bootstrap: &Path) -> Command {
         .arg("--admin-address-path")
         .arg(bootstrap.with_extension("admin"))
         .args(["--concurrency", "1", "--log-level", "warning"])
-        .args(["--reject-unknown-dynamic-fields", "--file-flush-interval-msec", "100"])
+        .args([
+            "--reject-unknown-dynamic-fields",
+            "--file-flush-interval-msec",
+            "100",
+        ])
         // It warns about parts of the API that are work in progress.
         .args(["--component-log-level", "misc:error"])
         .stdin(Stdio::null())
@@ -93,7 +113,8 @@ impl Envoy {
         types: &[&str],
     ) -> Self {
         // `make soak` repeats the tests of sidecars and ingress gateways with telemetry.
-        let has_telemetry = meta.pod_ips.is_some() && std::env::var_os("ISTHMUS_TELEMETRY").is_some();
+        let has_telemetry =
+            meta.pod_ips.is_some() && std::env::var_os("ISTHMUS_TELEMETRY").is_some();
         let edit = |bootstrap: &mut Value| {
             if has_telemetry {
                 bootstrap["node"]["metadata"][TELEMETRY_KEY] = true.into();
@@ -112,7 +133,10 @@ impl Envoy {
         types: &[&str],
     ) -> Self {
         let edit = |bootstrap: &mut Value| {
-            bootstrap.as_object_mut().unwrap().retain(|name, _| !sections.contains(&name.as_str()));
+            bootstrap
+                .as_object_mut()
+                .unwrap()
+                .retain(|name, _| !sections.contains(&name.as_str()));
         };
         Self::start_with(edit, agent, node, protocol, meta, types).await
     }
@@ -130,7 +154,9 @@ impl Envoy {
         let is_done = |status: &NodeStatus| {
             status.rejected > 0 || types.iter().all(|kind| status.acked.contains_key(kind))
         };
-        let nodes = agent.status.wait_for(|nodes| nodes.get(node).is_some_and(is_done));
+        let nodes = agent
+            .status
+            .wait_for(|nodes| nodes.get(node).is_some_and(is_done));
         assert_eq!(within_deadline(nodes).await[node].last_error, None);
         envoy
     }
@@ -156,27 +182,37 @@ impl Envoy {
         node: &str,
         meta: NodeMeta,
     ) -> Self {
-        let address = |ip: &str, port: u16| json!({"socket_address": {"address": ip, "port_value": port}});
+        let address =
+            |ip: &str, port: u16| json!({"socket_address": {"address": ip, "port_value": port}});
         let edit = |bootstrap: &mut Value| {
-            let (inner, outer) =
-                (address("127.0.0.1", 15_000), address(&admin.ip().to_string(), admin.port()));
+            let (inner, outer) = (
+                address("127.0.0.1", 15_000),
+                address(&admin.ip().to_string(), admin.port()),
+            );
             let kind = "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy";
             let proxy = json!({"@type": kind, "stat_prefix": "admin", "cluster": "admin"});
-            let chain =
-                json!({"filters": [{"name": "envoy.filters.network.tcp_proxy", "typed_config": proxy}]});
+            let chain = json!({"filters": [{"name": "envoy.filters.network.tcp_proxy", "typed_config": proxy}]});
             let endpoints = json!([{"lb_endpoints": [{"endpoint": {"address": inner}}]}]);
             let cluster = json!({"name": "admin", "load_assignment": {"cluster_name": "admin", "endpoints": endpoints}});
             let resources = &mut bootstrap["static_resources"];
-            resources["listeners"] = json!([{"name": "admin", "address": outer, "filter_chains": [chain]}]);
+            resources["listeners"] =
+                json!([{"name": "admin", "address": outer, "filter_chains": [chain]}]);
             resources["clusters"].as_array_mut().unwrap().push(cluster);
             bootstrap["admin"]["address"] = inner;
             bootstrap["stats_sinks"] = json!([]);
         };
         let bootstrap = write_bootstrap(edit, dir, node, XdsProtocol::Delta, meta);
         let mut envoy = command(&bootstrap);
-        envoy.args(["--disable-hot-restart", "--drain-time-s", "0"]).gid(POD_GROUP);
+        envoy
+            .args(["--disable-hot-restart", "--drain-time-s", "0"])
+            .gid(POD_GROUP);
         let child = network.enter(|| envoy.spawn()).unwrap();
-        Self { node: node.to_owned(), admin, log: bootstrap.with_extension("log"), child }
+        Self {
+            node: node.to_owned(),
+            admin,
+            log: bootstrap.with_extension("log"),
+            child,
+        }
     }
 
     /// Replaces it with a new Envoy with a changed bootstrap, as when its pod is replaced. It does not wait for the agent.
@@ -192,12 +228,24 @@ impl Envoy {
 
     async fn run(node: &str, bootstrap: PathBuf) -> Self {
         let file = |extension| bootstrap.with_extension(extension);
-        let child =
-            command(&bootstrap).args(["--use-dynamic-base-id", "--drain-time-s", "1"]).spawn().unwrap();
-        let admin =
-            eventually(DEADLINE, async || std::fs::read_to_string(file("admin")).ok()?.trim().parse().ok());
+        let child = command(&bootstrap)
+            .args(["--use-dynamic-base-id", "--drain-time-s", "1"])
+            .spawn()
+            .unwrap();
+        let admin = eventually(DEADLINE, async || {
+            std::fs::read_to_string(file("admin"))
+                .ok()?
+                .trim()
+                .parse()
+                .ok()
+        });
         let admin = admin.await.expect("Envoy writes its admin address");
-        Self { node: node.to_owned(), admin, log: file("log"), child }
+        Self {
+            node: node.to_owned(),
+            admin,
+            log: file("log"),
+            child,
+        }
     }
 
     /// Whether the readiness probe of its pod would succeed.
@@ -208,14 +256,20 @@ impl Envoy {
     /// Whether it responds, and no cluster, listener or filter chain is warming or draining.
     pub async fn is_settled(&self) -> bool {
         let path = "/stats?filter=^(cluster|listener)_manager.*(warming|draining)";
-        let Ok((200, body)) = http_get(self.admin, "admin", path).await else { return false };
-        body.lines().filter_map(|line| line.split_once(": ")).all(|(_, count)| count == "0")
+        let Ok((200, body)) = http_get(self.admin, "admin", path).await else {
+            return false;
+        };
+        body.lines()
+            .filter_map(|line| line.split_once(": "))
+            .all(|(_, count)| count == "0")
     }
 
     pub fn inotify_instances(&self) -> usize {
         let files = std::fs::read_dir(format!("/proc/{}/fd", self.child.id().unwrap())).unwrap();
         let targets = files.filter_map(|file| std::fs::read_link(file.ok()?.path()).ok());
-        targets.filter(|target| target.ends_with("anon_inode:inotify")).count()
+        targets
+            .filter(|target| target.ends_with("anon_inode:inotify"))
+            .count()
     }
 
     /// Returns when its ports are free.
@@ -226,7 +280,9 @@ impl Envoy {
     /// What it has logged about requests, as lines of JSON.
     pub fn requests(&self) -> Vec<Value> {
         let text = std::fs::read_to_string(&self.log).unwrap();
-        text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+        text.lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect()
     }
 
     /// A part of its configuration, as `isthmus proxy config` prints it.
@@ -237,21 +293,31 @@ impl Envoy {
 
     /// The counters and gauges whose names match a regular expression.
     pub async fn stats(&self, filter: &str) -> BTreeMap<String, u64> {
-        let (status, body) = http_get(self.admin, "admin", &format!("/stats?filter={filter}")).await.unwrap();
+        let (status, body) = http_get(self.admin, "admin", &format!("/stats?filter={filter}"))
+            .await
+            .unwrap();
         assert_eq!(status, 200, "{body}");
         let stats = body.lines().filter_map(|line| line.split_once(": "));
-        stats.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect()
+        stats
+            .filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?)))
+            .collect()
     }
 
     /// The value of a statistic; `None` if it does not exist.
     pub async fn stat(&self, name: &str) -> Option<u64> {
-        self.stats(&format!("^{}$", name.replace('.', "\\."))).await.remove(name)
+        self.stats(&format!("^{}$", name.replace('.', "\\.")))
+            .await
+            .remove(name)
     }
 
     /// Waits until a statistic has this value.
     pub async fn wait_stat(&self, name: &str, value: u64) {
         let waited = eventually(DEADLINE, async || self.stat(name).await == Some(value)).await;
-        assert!(waited.is_ok(), "{name} is {:?}, expected {value}", self.stat(name).await);
+        assert!(
+            waited.is_ok(),
+            "{name} is {:?}, expected {value}",
+            self.stat(name).await
+        );
     }
 
     /// Asserts that Envoy rejected no update and received all resources in time.
@@ -264,8 +330,10 @@ impl Envoy {
 
     /// Waits until this number of listeners is active and nothing is warming.
     pub async fn wait_ready(&self, listeners: u64) {
-        self.wait_stat("listener_manager.total_listeners_active", listeners).await;
-        self.wait_stat("listener_manager.total_listeners_warming", 0).await;
+        self.wait_stat("listener_manager.total_listeners_active", listeners)
+            .await;
+        self.wait_stat("listener_manager.total_listeners_warming", 0)
+            .await;
         self.wait_stat("cluster_manager.warming_clusters", 0).await;
         self.wait_stat("server.live", 1).await;
     }

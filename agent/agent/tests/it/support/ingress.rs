@@ -61,7 +61,11 @@ pub fn edge(listeners: impl IntoIterator<Item = Value>) -> Value {
     for (index, listener) in listeners.iter_mut().enumerate() {
         listener["name"] = format!("l{index}").into();
     }
-    resource("Gateway", "edge", json!({"gatewayClassName": "isthmus", "listeners": listeners}))
+    resource(
+        "Gateway",
+        "edge",
+        json!({"gatewayClassName": "isthmus", "listeners": listeners}),
+    )
 }
 
 /// A listener that terminates TLS with the certificate in a Secret.
@@ -89,13 +93,17 @@ pub fn route(kind: &str, host: &str, rules: Value) -> Value {
 
 /// HTTPRoutes by host.
 pub fn hosts(hosts: &[(&str, Value)]) -> Vec<Value> {
-    hosts.iter().map(|(host, rules)| route("HTTPRoute", host, rules.clone())).collect()
+    hosts
+        .iter()
+        .map(|(host, rules)| route("HTTPRoute", host, rules.clone()))
+        .collect()
 }
 
 /// References to services with weights.
 pub fn to(services: &[(&str, u32)]) -> Value {
-    let references =
-        services.iter().map(|(name, weight)| json!({"name": name, "port": PORT, "weight": weight}));
+    let references = services
+        .iter()
+        .map(|(name, weight)| json!({"name": name, "port": PORT, "weight": weight}));
     json!([{"backendRefs": references.collect::<Vec<_>>()}])
 }
 
@@ -108,7 +116,11 @@ impl Gateway {
     /// Starts the Envoy of the pod `gateway`.
     pub async fn start_as(namespace: &str, account: &str) -> Self {
         let mut mesh = Mesh::start().await;
-        mesh.cluster.push(resource("GatewayClass", "isthmus", json!({"controllerName": GATEWAY_CONTROLLER})));
+        mesh.cluster.push(resource(
+            "GatewayClass",
+            "isthmus",
+            json!({"controllerName": GATEWAY_CONTROLLER}),
+        ));
         mesh.translate(&[]);
         let address = unused_address();
         let meta = NodeMeta {
@@ -127,7 +139,11 @@ impl Gateway {
         )
         .await;
         envoy.wait_ready(0).await;
-        Self { mesh, envoy, address }
+        Self {
+            mesh,
+            envoy,
+            address,
+        }
     }
 
     /// Starts a Gateway with one port for HTTP, and the services `web` and `other` with one pod each.
@@ -137,7 +153,10 @@ impl Gateway {
 
     /// The same for Istio Gateways with the selector `istio: ingressgateway`.
     pub async fn start_istio() -> (Self, NonZeroU16) {
-        Self::start_as("isthmus-system", "istio-ingressgateway").await.with_services().await
+        Self::start_as("isthmus-system", "istio-ingressgateway")
+            .await
+            .with_services()
+            .await
     }
 
     pub async fn with_services(mut self) -> (Self, NonZeroU16) {
@@ -150,13 +169,25 @@ impl Gateway {
     pub async fn apply(&mut self, resources: &[Value]) {
         let translation = self.mesh.publish(&self.envoy, resources).await;
         assert_eq!(translation.ingresses.problems, []);
-        let listeners = &translation.ingresses.gateways.values().next().unwrap().ingress;
-        self.envoy.wait_ready((listeners.tcp.len() + listeners.udp.len()) as u64).await;
+        let listeners = &translation
+            .ingresses
+            .gateways
+            .values()
+            .next()
+            .unwrap()
+            .ingress;
+        self.envoy
+            .wait_ready((listeners.tcp.len() + listeners.udp.len()) as u64)
+            .await;
         // Envoy's worker has received the configuration before these bytes, and uses it afterwards.
         for port in listeners.tcp.keys() {
             let mut stream =
-                TcpStream::connect(self.at(*listeners.target_ports.get(port).unwrap_or(port))).await.unwrap();
-            let _ = stream.write_all(b"GET / HTTP/1.1\r\nhost: none\r\n\r\n").await;
+                TcpStream::connect(self.at(*listeners.target_ports.get(port).unwrap_or(port)))
+                    .await
+                    .unwrap();
+            let _ = stream
+                .write_all(b"GET / HTTP/1.1\r\nhost: none\r\n\r\n")
+                .await;
             let _ = within_deadline(stream.read(&mut [0])).await;
         }
     }
@@ -177,11 +208,19 @@ impl Gateway {
             .redirect(reqwest::redirect::Policy::none())
             .no_proxy()
             .timeout(Duration::from_secs(20));
-        hosts.iter().fold(client, |client, host| client.resolve(host, (self.address, 0).into()))
+        hosts.iter().fold(client, |client, host| {
+            client.resolve(host, (self.address, 0).into())
+        })
     }
 
     /// Sends a request without TLS.
-    pub async fn get(&self, port: NonZeroU16, host: &str, path: &str, headers: &[(&str, &str)]) -> Answer {
+    pub async fn get(
+        &self,
+        port: NonZeroU16,
+        host: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+    ) -> Answer {
         let client = self.client(&[host]).build().unwrap();
         let mut request = client.get(format!("http://{host}:{port}{path}"));
         for (name, value) in headers {

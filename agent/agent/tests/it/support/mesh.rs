@@ -12,8 +12,8 @@ use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::R
 use agent_ir::Clusterset;
 use agent_translate::{Translation, Translator};
 use agent_xds::{
-    AdsService, MeshReceiver, MeshSender, PlaintextClients, PlaintextLog, TrafficCollector, XdsServer,
-    XdsStatus,
+    AdsService, MeshReceiver, MeshSender, PlaintextClients, PlaintextLog, TrafficCollector,
+    XdsServer, XdsStatus,
 };
 use axum::Router;
 use axum::extract::Request;
@@ -57,7 +57,12 @@ pub struct Mesh {
 
 /// Limits for requests, without other clusters.
 pub fn request_limits(mesh: &MeshReceiver, registry: &mut Registry) -> RequestLimits {
-    RequestLimits::new(mesh.clone(), RequestCounts::default(), Arc::new(|| UnixMillis(1)), registry)
+    RequestLimits::new(
+        mesh.clone(),
+        RequestCounts::default(),
+        Arc::new(|| UnixMillis(1)),
+        registry,
+    )
 }
 
 impl Mesh {
@@ -73,8 +78,17 @@ impl Mesh {
         let (status, stop) = (XdsStatus::default(), CancellationToken::new());
         let registry = &mut Registry::default();
         let limits = request_limits(&mesh_seen, registry);
-        let xds = XdsServer::new(receiver, east.issuer(), status.clone(), stop.clone(), registry);
-        let (xds, traffic) = (xds.with_standalone_mesh(mesh_seen), TrafficCollector::default());
+        let xds = XdsServer::new(
+            receiver,
+            east.issuer(),
+            status.clone(),
+            stop.clone(),
+            registry,
+        );
+        let (xds, traffic) = (
+            xds.with_standalone_mesh(mesh_seen),
+            TrafficCollector::default(),
+        );
         let incoming = LocalIncoming::bind(&address).await.unwrap();
         let plain_text = PlaintextClients::default();
         let log = PlaintextLog::new(plain_text.clone(), stop.clone());
@@ -86,10 +100,20 @@ impl Mesh {
         let serving = server.serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
         let task = tokio::spawn(async move { serving.await.unwrap() });
         let gateways = Gateways::default();
-        let agent = LocalApiServer { address, config: sender, status, gateways, traffic, stop, task, dir };
+        let agent = LocalApiServer {
+            address,
+            config: sender,
+            status,
+            gateways,
+            traffic,
+            stop,
+            task,
+            dir,
+        };
         let (report, received) = mpsc::unbounded_channel();
         // No sidecar runs in front of the servers.
-        let plaintext = json!({"selector": {"matchLabels": {"app": "server"}}, "mtls": {"mode": "DISABLE"}});
+        let plaintext =
+            json!({"selector": {"matchLabels": {"app": "server"}}, "mtls": {"mode": "DISABLE"}});
         Self {
             agent,
             sender: mesh,
@@ -112,7 +136,12 @@ impl Mesh {
     }
 
     /// The same with another protocol, which is the name of the port.
-    pub async fn add_service_with(&mut self, name: &str, protocol: &str, pods: &[(&'static str, &str)]) {
+    pub async fn add_service_with(
+        &mut self,
+        name: &str,
+        protocol: &str,
+        pods: &[(&'static str, &str)],
+    ) {
         let mut endpoints = Vec::new();
         for (index, (answer, version)) in pods.iter().enumerate() {
             let address = self.start_pod(answer).await;
@@ -128,7 +157,11 @@ impl Mesh {
     }
 
     /// Adds a service with one pod, which expects TLS.
-    pub async fn add_tls_service(&mut self, name: &'static str, tls: rustls::ServerConfig) -> SocketAddr {
+    pub async fn add_tls_service(
+        &mut self,
+        name: &'static str,
+        tls: rustls::ServerConfig,
+    ) -> SocketAddr {
         let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(tls));
@@ -147,7 +180,12 @@ impl Mesh {
     pub fn add_endpoints(&mut self, name: &str, protocol: &str, endpoints: &[SocketAddr]) {
         let address = unused_address();
         self.addresses.insert(name.to_owned(), address);
-        self.cluster.extend(service(name, &address.to_string(), (protocol, PORT), endpoints));
+        self.cluster.extend(service(
+            name,
+            &address.to_string(),
+            (protocol, PORT),
+            endpoints,
+        ));
     }
 
     /// Each pod has its own address, because labels belong to addresses.
@@ -157,16 +195,22 @@ impl Mesh {
         let server = listener.local_addr().unwrap();
         let report = self.report.clone();
         let handler = async move |request: Request| {
-            let text =
-                |value: &axum::http::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
-            let headers: BTreeMap<String, String> =
-                request.headers().iter().map(|(name, value)| (name.to_string(), text(value))).collect();
+            let text = |value: &axum::http::HeaderValue| {
+                String::from_utf8_lossy(value.as_bytes()).into_owned()
+            };
+            let headers: BTreeMap<String, String> = request
+                .headers()
+                .iter()
+                .map(|(name, value)| (name.to_string(), text(value)))
+                .collect();
             let path = request.uri().to_string();
             let _ = report.send((address, path.clone()));
             if path == "/slow" {
                 std::future::pending::<()>().await;
             }
-            let status = path.strip_prefix("/status/").and_then(|status| status.parse::<u16>().ok());
+            let status = path
+                .strip_prefix("/status/")
+                .and_then(|status| status.parse::<u16>().ok());
             match status.or_else(|| (name == "broken").then_some(500)) {
                 Some(status) => (status.try_into().unwrap(), String::new()),
                 None => {
@@ -185,11 +229,14 @@ impl Mesh {
         // Only a new sequence number shows when Envoy has the IR.
         self.changes += 1;
         let domain = format!("change-{}.lab", self.changes).parse().unwrap();
-        Arc::make_mut(&mut self.gateways.trust).cluster_domains.insert(domain, "east".parse().unwrap());
+        Arc::make_mut(&mut self.gateways.trust)
+            .cluster_domains
+            .insert(domain, "east".parse().unwrap());
         let sequence = self.agent.config.set(self.gateways.clone());
         let translation = Resources::decode(self.cluster.iter().chain(resources))
             .translate(&mut self.translator, self.gateways.clone());
-        self.sender.set(Arc::clone(&translation.ir), sequence, Instant::now());
+        self.sender
+            .set(Arc::clone(&translation.ir), sequence, Instant::now());
         (translation, sequence)
     }
 

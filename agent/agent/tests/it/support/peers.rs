@@ -8,7 +8,9 @@ use std::time::Duration;
 use federation_model::SpiffeId;
 use federation_trust::CertificateIssuer;
 use federation_trust::authorize::AllowAll;
-use federation_trust::tls::{ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config};
+use federation_trust::tls::{
+    ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config,
+};
 use federation_trust::{Identity, SharedBundles, SharedIdentity, verify};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -31,7 +33,11 @@ pub struct ReceivedCall {
 
 /// An address that refuses connections.
 pub async fn closed_address() -> SocketAddr {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap().local_addr().unwrap()
+    TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+        .await
+        .unwrap()
+        .local_addr()
+        .unwrap()
 }
 
 /// Starts an HTTP server that responds with `name`.
@@ -83,12 +89,15 @@ pub async fn remote_gateway(
         while let Ok((stream, _)) = listener.accept().await {
             let (acceptor, received) = (acceptor.clone(), Arc::clone(&received));
             tokio::spawn(async move {
-                let Ok(stream) = acceptor.accept(stream).await else { return };
+                let Ok(stream) = acceptor.accept(stream).await else {
+                    return;
+                };
                 let (_, session) = stream.get_ref();
                 let client = verify::peer_id(session.peer_certificates().unwrap()).unwrap();
                 received.lock().unwrap().push(ReceivedCall {
                     sni: session.server_name().unwrap_or_default().to_owned(),
-                    alpn: String::from_utf8_lossy(session.alpn_protocol().unwrap_or_default()).into_owned(),
+                    alpn: String::from_utf8_lossy(session.alpn_protocol().unwrap_or_default())
+                        .into_owned(),
                     client: client.to_string(),
                 });
                 serve(stream, name, address).await;
@@ -120,10 +129,14 @@ pub async fn get_on(
         response.extend_from_slice(&chunk[..size]);
         let text = String::from_utf8_lossy(&response);
         if let Some((head, body)) = text.split_once("\r\n\r\n") {
-            let length =
-                head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
+            let length = head
+                .lines()
+                .find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
             if size == 0 || length.is_some_and(|length| body.len() >= length) {
-                let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
+                let status = head
+                    .split(' ')
+                    .nth(1)
+                    .and_then(|status| status.parse().ok());
                 let status = status.ok_or(io::ErrorKind::InvalidData)?;
                 return Ok((status, body.to_owned()));
             }
@@ -141,7 +154,12 @@ pub async fn mtls_get(
     trusted: SharedBundles,
 ) -> io::Result<(u16, String)> {
     let identity = identity.map(|(ca, id)| ca.identity(id));
-    get_on(mtls_connect(server, sni, identity, trusted).await?, "anything", "/").await
+    get_on(
+        mtls_connect(server, sni, identity, trusted).await?,
+        "anything",
+        "/",
+    )
+    .await
 }
 
 /// Connects over mTLS, and offers the ALPN protocols of Istio's proxies.
@@ -153,10 +171,18 @@ pub async fn mtls_connect(
 ) -> io::Result<TlsStream<TcpStream>> {
     let tls = client_config(ClientTls {
         identity: identity.map(SharedIdentity::new),
-        server: ServerAuth::Bundles { bundles: trusted, authorize: Arc::new(AllowAll) },
-        alpn: ["istio-peer-exchange", "istio"].map(|name| name.as_bytes().to_vec()).into(),
+        server: ServerAuth::Bundles {
+            bundles: trusted,
+            authorize: Arc::new(AllowAll),
+        },
+        alpn: ["istio-peer-exchange", "istio"]
+            .map(|name| name.as_bytes().to_vec())
+            .into(),
     });
     let stream = TcpStream::connect(server).await?;
-    let name = sni.to_owned().try_into().map_err(|_| io::ErrorKind::InvalidInput)?;
+    let name = sni
+        .to_owned()
+        .try_into()
+        .map_err(|_| io::ErrorKind::InvalidInput)?;
     TlsConnector::from(tls.unwrap()).connect(name, stream).await
 }

@@ -19,7 +19,11 @@ use serde_json::{Value, json};
 
 /// Parses YAML documents.
 pub fn parse(text: &str) -> Vec<Value> {
-    yaml::documents(text.as_bytes()).unwrap().iter().map(Node::to_json).collect()
+    yaml::documents(text.as_bytes())
+        .unwrap()
+        .iter()
+        .map(Node::to_json)
+        .collect()
 }
 
 /// A resource. Kinds with one name in two APIs are those of the Gateway API.
@@ -42,13 +46,20 @@ pub fn service(
         })
 });
     slices
-        .chain([resource("Service", name, json!({"clusterIP": cluster_ip, "ports": ports(port)}))])
+        .chain([resource(
+            "Service",
+            name,
+            json!({"clusterIP": cluster_ip, "ports": ports(port)}),
+        )])
         .collect()
 }
 
 /// A pod with a sidecar.
 pub fn pod(name: &str, account: &str, address: impl ToString, labels: Value) -> Value {
-    let (spec, status) = (json!({"serviceAccountName": account}), json!({"podIP": address.to_string()}));
+    let (spec, status) = (
+        json!({"serviceAccountName": account}),
+        json!({"podIP": address.to_string()}),
+    );
     json!({"kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec, "status": status})
 }
 
@@ -63,7 +74,8 @@ pub fn settings() -> MeshSettings {
 
 /// Translates resources, and publishes the IR.
 pub fn publish(sender: &MeshSender, resources: &[Value], federation: Clusterset) -> Translation {
-    let translation = Resources::decode(resources).translate(&mut Translator::new(settings()), federation);
+    let translation =
+        Resources::decode(resources).translate(&mut Translator::new(settings()), federation);
     sender.set(Arc::clone(&translation.ir), 1, Instant::now());
     translation
 }
@@ -97,7 +109,11 @@ impl Resources {
         let federation = federation.into();
         loop {
             let translation = self.translate_once(translator, &federation);
-            if translation.references.iter().all(|(_, reference)| self.contents.has(reference)) {
+            if translation
+                .references
+                .iter()
+                .all(|(_, reference)| self.contents.has(reference))
+            {
                 return translation;
             }
             self.add_missing(translation.references);
@@ -105,7 +121,11 @@ impl Resources {
     }
 
     /// Translates with unread references for the Secrets and ConfigMaps that it does not have.
-    pub fn translate_once(&self, translator: &mut Translator, federation: &Arc<Clusterset>) -> Translation {
+    pub fn translate_once(
+        &self,
+        translator: &mut Translator,
+        federation: &Arc<Clusterset>,
+    ) -> Translation {
         translator.translate(Input {
             objects: &self.objects,
             mesh: &self.mesh.clone().into(),
@@ -122,14 +142,24 @@ impl Resources {
             let missing = "does not exist".to_owned();
             match reference {
                 Reference::Certificate(key) => {
-                    _ = self.contents.certificates.entry(key).or_insert(Err(missing))
+                    _ = self
+                        .contents
+                        .certificates
+                        .entry(key)
+                        .or_insert(Err(missing))
                 }
                 Reference::Authorities(key) => {
                     _ = self.contents.authorities.entry(key).or_insert(Err(missing))
                 }
-                Reference::Parameters(key) => _ = self.contents.parameters.entry(key).or_insert(Err(missing)),
+                Reference::Parameters(key) => {
+                    _ = self.contents.parameters.entry(key).or_insert(Err(missing))
+                }
                 Reference::SecretAuthorities(key) => {
-                    _ = self.contents.secret_authorities.entry(key).or_insert(Err(missing))
+                    _ = self
+                        .contents
+                        .secret_authorities
+                        .entry(key)
+                        .or_insert(Err(missing))
                 }
             }
         }
@@ -152,32 +182,49 @@ impl Resources {
                     inbound_ports: PortSet::all(),
                     node: text("/spec/nodeName"),
                     network: None,
-                    gateway: istio::is_gateway(&annotations)
-                        .then(|| ProxyConfig::from_annotations(&annotations).unwrap().topology),
+                    gateway: istio::is_gateway(&annotations).then(|| {
+                        ProxyConfig::from_annotations(&annotations)
+                            .unwrap()
+                            .topology
+                    }),
                 };
-                if pod.gateway.is_some() { &mut self.mesh.pods_without_sidecar } else { &mut self.mesh.pods }
-                    .insert(key, pod.into());
+                if pod.gateway.is_some() {
+                    &mut self.mesh.pods_without_sidecar
+                } else {
+                    &mut self.mesh.pods
+                }
+                .insert(key, pod.into());
             }
             "Secret" => {
                 let certificate = text("/stringData/tls.crt").zip(text("/stringData/tls.key"));
-                let certificate = certificate.map(|(chain, key)| Arc::new(Certificate { chain, key }));
-                self.contents.certificates.insert(key.clone(), certificate.ok_or_else(String::new));
+                let certificate =
+                    certificate.map(|(chain, key)| Arc::new(Certificate { chain, key }));
+                self.contents
+                    .certificates
+                    .insert(key.clone(), certificate.ok_or_else(String::new));
                 self.contents
                     .secret_authorities
                     .insert(key, text("/stringData/ca.crt").ok_or_else(String::new));
             }
-            "ConfigMap" => drop(self.contents.authorities.insert(key, Ok(text("/data/ca.crt").unwrap()))),
+            "ConfigMap" => drop(
+                self.contents
+                    .authorities
+                    .insert(key, Ok(text("/data/ca.crt").unwrap())),
+            ),
             name => {
-                let is_in = |group| text("/apiVersion").is_none_or(|version| version.starts_with(group));
+                let is_in =
+                    |group| text("/apiVersion").is_none_or(|version| version.starts_with(group));
                 let kind = KINDS
                     .iter()
                     .find(|kind| kind.resource.kind == name && is_in(kind.resource.group))
                     .unwrap();
-                let object =
-                    (kind.decode)(&document).unwrap_or_else(|finding| panic!("{name} {key}: {finding}"));
+                let object = (kind.decode)(&document)
+                    .unwrap_or_else(|finding| panic!("{name} {key}: {finding}"));
                 object.store(&key, &mut self.objects);
                 let route = RouteObject::read(&kind.resource, &document, None);
-                self.mesh.routes.extend(route.map(|route| ((&kind.resource, key), route.into())));
+                self.mesh
+                    .routes
+                    .extend(route.map(|route| ((&kind.resource, key), route.into())));
             }
         }
     }

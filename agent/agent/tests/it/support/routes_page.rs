@@ -26,7 +26,14 @@ impl RoutesPage {
         let address = listener.local_addr().unwrap();
         let pages = diagnostics::pages(mesh, PlaintextClients::default());
         tokio::spawn(async move { axum::serve(listener, pages).await.unwrap() });
-        Self { address, client: reqwest::Client::builder().no_proxy().tls_certs_only([]).build().unwrap() }
+        Self {
+            address,
+            client: reqwest::Client::builder()
+                .no_proxy()
+                .tls_certs_only([])
+                .build()
+                .unwrap(),
+        }
     }
 
     pub async fn send(&self, service: &str, parameters: &[(&str, &str)]) -> (u16, String) {

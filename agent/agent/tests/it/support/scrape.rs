@@ -15,16 +15,28 @@ pub fn add_metrics_listener(bootstrap: &mut Value, pod: IpAddr, targets: &[Scrap
     });
     let text = render(
         &serde_json::from_value(settings).unwrap(),
-        &Pod { scrape_targets: targets.into(), ..Pod::default() },
+        &Pod {
+            scrape_targets: targets.into(),
+            ..Pod::default()
+        },
     );
     // Each test has its own address.
-    let text = text.replace("$(POD_IP)", &pod.to_string()).replace("127.0.0.1", &pod.to_string());
+    let text = text
+        .replace("$(POD_IP)", &pod.to_string())
+        .replace("127.0.0.1", &pod.to_string());
     let injected: Value = text.parse().unwrap();
     let named = |kind: &str, prefixes: &[&str]| -> Vec<Value> {
-        let all = injected["static_resources"][kind].as_array().unwrap().iter();
-        all.filter(|one| prefixes.iter().any(|prefix| one["name"].as_str().unwrap().starts_with(prefix)))
-            .cloned()
-            .collect()
+        let all = injected["static_resources"][kind]
+            .as_array()
+            .unwrap()
+            .iter();
+        all.filter(|one| {
+            prefixes
+                .iter()
+                .any(|prefix| one["name"].as_str().unwrap().starts_with(prefix))
+        })
+        .cloned()
+        .collect()
     };
     bootstrap["static_resources"]["listeners"] = named("listeners", &["metrics"]).into();
     bootstrap["static_resources"]["listeners"][0]["additional_addresses"] = json!([]);
@@ -46,14 +58,23 @@ impl Page {
     /// Fails if the page is not UTF-8 or has a series twice, as Prometheus would.
     pub async fn scrape(pod: IpAddr) -> Self {
         let client = reqwest::Client::builder().no_proxy().build().unwrap();
-        let accept =
-            "application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited";
-        let request = client.get(format!("http://{pod}:{METRICS_PORT}/metrics")).header("accept", accept);
-        let text = String::from_utf8(request.send().await.unwrap().bytes().await.unwrap().into()).unwrap();
+        let accept = "application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited";
+        let request = client
+            .get(format!("http://{pod}:{METRICS_PORT}/metrics"))
+            .header("accept", accept);
+        let text =
+            String::from_utf8(request.send().await.unwrap().bytes().await.unwrap().into()).unwrap();
         let mut series = BTreeMap::new();
-        for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        for line in text
+            .lines()
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        {
             let (name, value) = line.rsplit_once(' ').unwrap();
-            assert_eq!(series.insert(name.to_owned(), value.parse().expect(line)), None, "{line}");
+            assert_eq!(
+                series.insert(name.to_owned(), value.parse().expect(line)),
+                None,
+                "{line}"
+            );
         }
         Self(series)
     }
@@ -65,12 +86,18 @@ impl Page {
         labels: &'a [&str],
     ) -> impl Iterator<Item = (&'a String, &'a f64)> {
         self.0.iter().filter(move |(name, _)| {
-            name.split('{').next() == Some(metric) && labels.iter().all(|label| name.contains(label))
+            name.split('{').next() == Some(metric)
+                && labels.iter().all(|label| name.contains(label))
         })
     }
 
-    #[expect(clippy::cast_possible_truncation, reason = "counters are small integers")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "counters are small integers"
+    )]
     pub fn sum(&self, metric: &str, labels: &[&str]) -> u64 {
-        self.series(metric, labels).map(|(_, value)| *value as u64).sum()
+        self.series(metric, labels)
+            .map(|(_, value)| *value as u64)
+            .sum()
     }
 }

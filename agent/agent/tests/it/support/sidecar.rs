@@ -23,7 +23,8 @@ use super::peers::{ReceivedCall, http_get, remote_gateway};
 use super::routes_page::RoutesPage;
 use super::scrape::add_metrics_listener;
 use super::{
-    bundles, egress, gateway_target, plain_target, port, resources, trust_domain, unused_address, workload,
+    bundles, egress, gateway_target, plain_target, port, resources, trust_domain, unused_address,
+    workload,
 };
 
 /// Held by the test whose sidecar uses the port.
@@ -63,11 +64,16 @@ pub struct Answer {
 
 impl Answer {
     pub async fn read(response: reqwest::Response) -> Self {
-        let text =
-            |value: &reqwest::header::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+        let text = |value: &reqwest::header::HeaderValue| {
+            String::from_utf8_lossy(value.as_bytes()).into_owned()
+        };
         Self {
             status: response.status().as_u16(),
-            headers: response.headers().iter().map(|(name, value)| (name.to_string(), text(value))).collect(),
+            headers: response
+                .headers()
+                .iter()
+                .map(|(name, value)| (name.to_string(), text(value)))
+                .collect(),
             body: response.text().await.unwrap(),
         }
     }
@@ -80,7 +86,9 @@ impl Answer {
     /// The name of the pod that answered, or the status.
     pub fn pod(&self) -> String {
         match serde_json::from_str::<Value>(&self.body) {
-            Ok(request) if self.status == 200 => request["pod"].as_str().unwrap_or_default().to_owned(),
+            Ok(request) if self.status == 200 => {
+                request["pod"].as_str().unwrap_or_default().to_owned()
+            }
             _ => self.status.to_string(),
         }
     }
@@ -97,12 +105,23 @@ impl Sidecar {
     }
 
     /// The same with a change of the bootstrap for telemetry.
-    pub async fn start_edited(telemetry: Option<&[ScrapeTarget]>, change: impl FnOnce(&mut Value)) -> Self {
+    pub async fn start_edited(
+        telemetry: Option<&[ScrapeTarget]>,
+        change: impl FnOnce(&mut Value),
+    ) -> Self {
         let port = PORT_IN_USE.lock().await;
         let mut mesh = Mesh::start().await;
         let pod = unused_address();
-        let meta = NodeMeta { pod_ips: Some(pod.to_string()), ..workload() };
-        mesh.cluster.push(resources::pod("client", "client", pod, json!({"app": "client"})));
+        let meta = NodeMeta {
+            pod_ips: Some(pod.to_string()),
+            ..workload()
+        };
+        mesh.cluster.push(resources::pod(
+            "client",
+            "client",
+            pod,
+            json!({"app": "client"}),
+        ));
         mesh.translate(&[]);
         let (node, types) = ("demo/client", ["cds", "lds", "rds", "vhds"]);
         let envoy = match telemetry {
@@ -122,7 +141,13 @@ impl Sidecar {
             .timeout(Duration::from_secs(20))
             .build()
             .unwrap();
-        Self { mesh, pod, envoy, client, _port: port }
+        Self {
+            mesh,
+            pod,
+            envoy,
+            client,
+            _port: port,
+        }
     }
 
     /// Adds a service of the clusterset with one pod here, and the gateway of `west`. Returns the calls that the gateway gets.
@@ -138,7 +163,9 @@ impl Sidecar {
         let local = plain_target(self.start_pod(pod).await);
         let targets = vec![local, gateway_target(address, "west", &id)];
         let listener = egress(&unused_address().to_string(), AppProtocol::Http, [targets]);
-        self.addresses.entry(name.to_owned()).or_insert(listener.port.vip[0]);
+        self.addresses
+            .entry(name.to_owned())
+            .or_insert(listener.port.vip[0]);
         self.gateways.imports.insert(id, listener);
         calls
     }
@@ -184,8 +211,20 @@ impl Sidecar {
     }
 
     /// Sends a request to a service.
-    pub async fn send(&self, method: &str, service: &str, path: &str, headers: &[(&str, &str)]) -> Answer {
-        Answer::read(self.request(method, service, path, headers).send().await.unwrap()).await
+    pub async fn send(
+        &self,
+        method: &str,
+        service: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+    ) -> Answer {
+        Answer::read(
+            self.request(method, service, path, headers)
+                .send()
+                .await
+                .unwrap(),
+        )
+        .await
     }
 
     /// The name of the pod that answers.

@@ -30,10 +30,14 @@ pub struct FakeReviewer(pub Mutex<BTreeMap<String, Result<&'static str, &'static
 
 impl ReviewToken for FakeReviewer {
     fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<TokenOwner, TokenReviewError>> {
-        let (token, pod) =
-            token.split_once('@').map_or((token, None), |(token, pod)| (token, Some(pod.to_owned())));
+        let (token, pod) = token
+            .split_once('@')
+            .map_or((token, None), |(token, pod)| (token, Some(pod.to_owned())));
         let result = match self.0.lock().unwrap().get(token).copied() {
-            Some(Ok(account)) => Ok(TokenOwner { account: account.parse().unwrap(), pod }),
+            Some(Ok(account)) => Ok(TokenOwner {
+                account: account.parse().unwrap(),
+                pod,
+            }),
             Some(Err(error)) => Err(TokenReviewError::Unavailable(error.into())),
             None => Err(TokenReviewError::Invalid("unknown token".into())),
         };
@@ -55,8 +59,16 @@ impl TlsServer {
     /// A client configuration that accepts only agents with a certificate of this CA.
     pub fn client_tls(trusted: &Ca) -> Arc<rustls::ClientConfig> {
         let authorize = Arc::new(AllowOnly(infra::cluster_agent_id(trusted.0.domain())));
-        let server = ServerAuth::Bundles { bundles: bundles([trusted]), authorize };
-        client_config(ClientTls { identity: None, server, alpn: vec![b"h2".to_vec()] }).unwrap()
+        let server = ServerAuth::Bundles {
+            bundles: bundles([trusted]),
+            authorize,
+        };
+        client_config(ClientTls {
+            identity: None,
+            server,
+            alpn: vec![b"h2".to_vec()],
+        })
+        .unwrap()
     }
 
     /// A connection with [`Self::client_tls`].
@@ -92,7 +104,10 @@ pub async fn start_with_nodes(
         ("gateway".to_owned(), Ok(GATEWAY_ACCOUNT)),
         ("node".to_owned(), Ok("kube-system/isthmus-node")),
         ("workload".to_owned(), Ok("demo/echo")),
-        ("unreviewed".to_owned(), Err("the API server is unreachable")),
+        (
+            "unreviewed".to_owned(),
+            Err("the API server is unreachable"),
+        ),
     ]);
     let mesh = MeshSender::default();
     let mesh_seen = mesh.subscribe();
@@ -107,8 +122,16 @@ pub async fn start_with_nodes(
         pod_conditions,
         node_namespace: "kube-system".to_owned(),
     };
-    let api = LocalApi::bind(&socket(&dir), receiver, ca.issuer(), &mut registry).await.unwrap();
+    let api = LocalApi::bind(&socket(&dir), receiver, ca.issuer(), &mut registry)
+        .await
+        .unwrap();
     let api = api.with_tls(tls, &mut registry).await.unwrap();
     let address = api.tls_addr().unwrap();
-    TlsServer { api: LocalApiServer::run(api, config, dir), address, reviewer, registry, mesh }
+    TlsServer {
+        api: LocalApiServer::run(api, config, dir),
+        address,
+        reviewer,
+        registry,
+        mesh,
+    }
 }

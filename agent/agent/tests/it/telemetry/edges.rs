@@ -23,7 +23,11 @@ fn to(service: &str, server: &str, protocol: TrafficProtocol, security: Security
     Edge {
         protocol,
         security,
-        ..edge("demo/client@east", &format!("{service}.demo.svc.cluster.local"), server)
+        ..edge(
+            "demo/client@east",
+            &format!("{service}.demo.svc.cluster.local"),
+            server,
+        )
     }
 }
 
@@ -48,18 +52,36 @@ async fn edges_have_requests_failures_and_latencies() {
     let (mut sidecar, mut sum) = (start().await, Edges::new());
     sidecar.add_endpoints("empty", "http", &[]);
     let custom = json!({ "tagOverrides": { "user": { "value": "request.headers['x-user']" } } });
-    apply(&mut sidecar, &[telemetry(json!({ "metrics": [{ "overrides": [custom] }] }))]).await;
+    apply(
+        &mut sidecar,
+        &[telemetry(json!({ "metrics": [{ "overrides": [custom] }] }))],
+    )
+    .await;
     for path in ["/", "/status/404", "/status/500"] {
         get(&sidecar, path, &[("x-user", b"$;\xff")]).await;
     }
-    let web = to("web", "demo/web-0@east", TrafficProtocol::Http, Security::Plaintext);
-    let samples = |stats: &TrafficStats| stats.latencies.buckets().map(|(_, count)| count).sum::<u32>();
+    let web = to(
+        "web",
+        "demo/web-0@east",
+        TrafficProtocol::Http,
+        Security::Plaintext,
+    );
+    let samples = |stats: &TrafficStats| {
+        stats
+            .latencies
+            .buckets()
+            .map(|(_, count)| count)
+            .sum::<u32>()
+    };
     wait_edge(&sidecar, &mut sum, &web, |stats| samples(stats) == 3).await;
     // A later flush repeats nothing.
     sidecar.get("empty", "/").await;
-    wait_edge(&sidecar, &mut sum, &to("empty", "", TrafficProtocol::Http, Security::Unknown), |stats| {
-        stats.failed_calls() == 1
-    })
+    wait_edge(
+        &sidecar,
+        &mut sum,
+        &to("empty", "", TrafficProtocol::Http, Security::Unknown),
+        |stats| stats.failed_calls() == 1,
+    )
     .await;
     let web = &sum[&web];
     assert_eq!((web.calls(), web.failed_calls(), samples(web)), (3, 1, 3));
@@ -89,7 +111,10 @@ async fn edge_counts_the_bytes_of_an_open_connection_once() {
 #[tokio::test]
 async fn imports_and_edges_have_the_same_failures() {
     let grpc = async |Path(code): Path<String>| {
-        [("content-type", "application/grpc".to_owned()), ("grpc-status", code)]
+        [
+            ("content-type", "application/grpc".to_owned()),
+            ("grpc-status", code),
+        ]
     };
     let router = Router::new()
         .route("/grpc/{code}", any(grpc))
@@ -102,27 +127,55 @@ async fn imports_and_edges_have_the_same_failures() {
     let refusing = vec![plain_target((unused_address(), 1).into())];
     for (name, targets) in [("api", targets), ("down", refusing)] {
         let import = egress(&unused_address().to_string(), AppProtocol::Http, [targets]);
-        sidecar.addresses.insert(name.to_owned(), import.port.vip[0]);
-        sidecar.gateways.imports.insert(port(&format!("demo/{name}"), PORT), import);
+        sidecar
+            .addresses
+            .insert(name.to_owned(), import.port.vip[0]);
+        sidecar
+            .gateways
+            .imports
+            .insert(port(&format!("demo/{name}"), PORT), import);
     }
     sidecar.agent.config.set(sidecar.gateways.clone());
     apply(&mut sidecar, &[]).await;
 
     // NOT_FOUND blames the client, INTERNAL the server.
-    for (service, path) in [("api", "/grpc/0"), ("api", "/grpc/5"), ("api", "/grpc/13"), ("down", "/grpc/0")]
-    {
-        sidecar.send("POST", service, path, &[("content-type", "application/grpc")]).await;
+    for (service, path) in [
+        ("api", "/grpc/0"),
+        ("api", "/grpc/5"),
+        ("api", "/grpc/13"),
+        ("down", "/grpc/0"),
+    ] {
+        sidecar
+            .send(
+                "POST",
+                service,
+                path,
+                &[("content-type", "application/grpc")],
+            )
+            .await;
     }
     sidecar.get("api", "/error").await;
-    sidecar.request("GET", "api", "/slow", &[]).timeout(Duration::from_secs(1)).send().await.unwrap_err();
+    sidecar
+        .request("GET", "api", "/slow", &[])
+        .timeout(Duration::from_secs(1))
+        .send()
+        .await
+        .unwrap_err();
 
     let mut sum = TrafficReport::default();
-    let count = |(all, failed), stats: &TrafficStats| (all + stats.requests, failed + stats.failed_requests);
+    let count = |(all, failed), stats: &TrafficStats| {
+        (all + stats.requests, failed + stats.failed_requests)
+    };
     let waited = eventually(DEADLINE, async || {
         sum.add(&sidecar.agent.traffic.take());
         sum.edges.values().fold((0, 0), count) == (6, 4)
     });
     assert!(waited.await.is_ok(), "{sum:#?}");
     assert_eq!(sum.imports.values().fold((0, 0), count), (6, 4), "{sum:#?}");
-    assert!(sum.imports.values().all(|stats| stats.failed_requests <= stats.requests), "{sum:#?}");
+    assert!(
+        sum.imports
+            .values()
+            .all(|stats| stats.failed_requests <= stats.requests),
+        "{sum:#?}"
+    );
 }

@@ -23,7 +23,13 @@ async fn requests_have_the_standard_labels() {
     for path in ["/", "/", "/status/404"] {
         get(&sidecar, path, &[("host", b"chosen.by.the.client")]).await;
     }
-    let page = wait_sum(&sidecar, "istio_request_duration_milliseconds_count", &[], 3).await;
+    let page = wait_sum(
+        &sidecar,
+        "istio_request_duration_milliseconds_count",
+        &[],
+        3,
+    )
+    .await;
     let expected = concat!(
         r#"istio_requests_total{reporter="source",source_workload="client",source_workload_namespace="demo",source_app="client","#,
         r#"source_version="unknown",source_canonical_service="client",source_canonical_revision="latest",source_cluster="east","#,
@@ -33,7 +39,12 @@ async fn requests_have_the_standard_labels() {
         r#"destination_service="web.demo.svc.cluster.local",destination_service_name="web",destination_service_namespace="demo","#,
         r#"request_protocol="http",response_code="200",grpc_response_status="",response_flags="-",connection_security_policy="unknown"}"#,
     );
-    assert_eq!(page.0.get(expected), Some(&2.0), "{:#?}", page.series(REQUESTS, &[]).collect::<Vec<_>>());
+    assert_eq!(
+        page.0.get(expected),
+        Some(&2.0),
+        "{:#?}",
+        page.series(REQUESTS, &[]).collect::<Vec<_>>()
+    );
     assert_eq!(page.sum(REQUESTS, &[r#"response_code="404""#]), 1);
 
     assert_eq!(sidecar.get("empty", "/").await.status, 503);
@@ -57,7 +68,10 @@ async fn bytes_of_open_connections_are_counted_once() {
     server.write_all(&[0; 30]).await.unwrap();
     client.read_exact(&mut [0; 30]).await.unwrap();
 
-    let labels = [r#"destination_service_name="db""#, r#"request_protocol="tcp""#];
+    let labels = [
+        r#"destination_service_name="db""#,
+        r#"request_protocol="tcp""#,
+    ];
     let page = wait_sum(&sidecar, "istio_tcp_received_bytes_total", &labels, 100).await;
     assert_eq!(page.sum("istio_tcp_connections_opened_total", &labels), 1);
     assert_eq!(page.sum("istio_tcp_connections_closed_total", &labels), 0);
@@ -81,22 +95,41 @@ async fn overrides_change_labels_and_keep_request_text_as_text() {
         { "disabled": true },
         { "match": { "metric": "REQUEST_COUNT" }, "disabled": false, "tagOverrides": tags },
     ]);
-    apply(&mut sidecar, &[telemetry(json!({ "metrics": [{ "overrides": overrides }] }))]).await;
+    apply(
+        &mut sidecar,
+        &[telemetry(
+            json!({ "metrics": [{ "overrides": overrides }] }),
+        )],
+    )
+    .await;
     for path in ["/", "/status/404"] {
         get(&sidecar, path, &[("x-user", b"a\"} 1 $\" \xff")]).await;
     }
     get(&sidecar, "/", &[]).await;
     let page = wait_sum(&sidecar, REQUESTS, &[r#"port="15001""#], 3).await;
-    assert_eq!(page.sum(REQUESTS, &[r#"user="a\"} 1 $\" %FF""#]), 2, "{page:#?}");
+    assert_eq!(
+        page.sum(REQUESTS, &[r#"user="a\"} 1 $\" %FF""#]),
+        2,
+        "{page:#?}"
+    );
     assert_eq!(page.sum(REQUESTS, &[r#"user="unknown""#]), 1);
-    assert_eq!(page.sum(REQUESTS, &["response_code"]) + page.sum("istio_request_bytes_count", &[]), 0);
+    assert_eq!(
+        page.sum(REQUESTS, &["response_code"]) + page.sum("istio_request_bytes_count", &[]),
+        0
+    );
 }
 
 #[tokio::test]
 async fn series_are_bounded_and_drops_are_counted() {
     let mut sidecar = start().await;
     let by_path = json!({ "match": { "metric": "REQUEST_COUNT" }, "tagOverrides": { "path": { "value": "request.path" } } });
-    apply(&mut sidecar, &[telemetry(json!({ "metrics": [{ "overrides": [by_path] }] }))]).await;
+    apply(
+        &mut sidecar,
+        &[telemetry(
+            json!({ "metrics": [{ "overrides": [by_path] }] }),
+        )],
+    )
+    .await;
     for number in 0..1_005 {
         sidecar.get("web", &format!("/{number}")).await;
     }
@@ -106,9 +139,10 @@ async fn series_are_bounded_and_drops_are_counted() {
 
 #[tokio::test]
 async fn idle_series_expire() {
-    let mut sidecar =
-        Sidecar::start_edited(Some(&[]), |bootstrap| bootstrap["stats_eviction_interval"] = "4s".into())
-            .await;
+    let mut sidecar = Sidecar::start_edited(Some(&[]), |bootstrap| {
+        bootstrap["stats_eviction_interval"] = "4s".into()
+    })
+    .await;
     sidecar.add_service("web", &[("web", "v1")]).await;
     apply(&mut sidecar, &[]).await;
     let is_counted = async || {
@@ -116,20 +150,38 @@ async fn idle_series_expire() {
         Page::scrape(sidecar.pod).await.sum(REQUESTS, &[]) > 0
     };
     eventually(DEADLINE, is_counted).await.unwrap();
-    let is_empty = async || !Page::scrape(sidecar.pod).await.0.keys().any(|name| name.starts_with("istio_"));
+    let is_empty = async || {
+        !Page::scrape(sidecar.pod)
+            .await
+            .0
+            .keys()
+            .any(|name| name.starts_with("istio_"))
+    };
     eventually(DEADLINE, is_empty).await.unwrap();
 }
 
 #[tokio::test]
 async fn page_has_the_metrics_of_the_application() {
     let [up, down] = [unused_port().get(), unused_port().get()];
-    let targets = [up, down].map(|port| ScrapeTarget { port, path: "/own?a=1".to_owned() });
+    let targets = [up, down].map(|port| ScrapeTarget {
+        port,
+        path: "/own?a=1".to_owned(),
+    });
     let sidecar = Sidecar::start_with(Some(&targets)).await;
     let listener = TcpListener::bind((sidecar.pod, up)).await.unwrap();
-    let application = axum::Router::new().route("/own", routing::get(async || "orders_total 7\n# EOF\n"));
+    let application =
+        axum::Router::new().route("/own", routing::get(async || "orders_total 7\n# EOF\n"));
     tokio::spawn(async move { axum::serve(listener, application).await.unwrap() });
     let page = Page::scrape(sidecar.pod).await;
-    assert_eq!((page.sum("orders_total", &[]), page.sum("envoy_server_live", &[])), (7, 1));
-    let states = page.series("isthmus_application_scrape_up", &[]).map(|(_, state)| *state);
+    assert_eq!(
+        (
+            page.sum("orders_total", &[]),
+            page.sum("envoy_server_live", &[])
+        ),
+        (7, 1)
+    );
+    let states = page
+        .series("isthmus_application_scrape_up", &[])
+        .map(|(_, state)| *state);
     assert_eq!(states.collect::<Vec<_>>(), [1.0, 0.0]);
 }

@@ -20,7 +20,8 @@ enum Edit {
 fn edit() -> impl Strategy<Value = Edit> {
     prop_oneof![
         (0..3usize, any::<bool>()).prop_map(|(service, exists)| Edit::Exported(service, exists)),
-        (0..3usize, proptest::option::of(0..3u16)).prop_map(|(service, port)| Edit::Service(service, port)),
+        (0..3usize, proptest::option::of(0..3u16))
+            .prop_map(|(service, port)| Edit::Service(service, port)),
         (0..3usize, proptest::option::of(any::<bool>()))
             .prop_map(|(service, ready)| Edit::Slice(service, ready)),
         prop::bool::weighted(0.8).prop_map(Edit::Namespace),
@@ -34,7 +35,10 @@ fn apply_edit(objects: &mut LocalObjects, edit: &Edit) {
         Edit::Exported(index, false) => drop(objects.exports.remove(&id(index))),
         Edit::Service(index, Some(port)) => {
             let service = json!({"metadata": {}, "spec": {"ports": [{"port": port}]}});
-            objects.services.insert(id(index), Arc::new(serde_json::from_value(service).unwrap()));
+            objects.services.insert(
+                id(index),
+                Arc::new(serde_json::from_value(service).unwrap()),
+            );
         }
         Edit::Service(index, None) => drop(objects.services.remove(&id(index))),
         Edit::Slice(index, Some(ready)) => {
@@ -43,7 +47,10 @@ fn apply_edit(objects: &mut LocalObjects, edit: &Edit) {
                 "metadata": {}, "addressType": "IPv4", "ports": [{"port": 8080}], "endpoints": [endpoint],
             });
             let slices = Arc::make_mut(objects.slices.entry(id(index)).or_default());
-            slices.insert("one".to_owned(), Arc::new(serde_json::from_value(slice).unwrap()));
+            slices.insert(
+                "one".to_owned(),
+                Arc::new(serde_json::from_value(slice).unwrap()),
+            );
         }
         Edit::Slice(index, None) => drop(objects.slices.remove(&id(index))),
         Edit::Namespace(true) => drop(objects.namespaces.insert("demo".parse().unwrap())),

@@ -23,11 +23,15 @@ impl Harness {
     /// Another controller has an entry in the status.
     fn new() -> Self {
         let (fake, path) = (FakeApiServer::new(), key("httproutes", "demo/a"));
-        let gateway = json!({ "parentRef": { "name": "gateway" }, "controllerName": "example.com/gateways" });
+        let gateway =
+            json!({ "parentRef": { "name": "gateway" }, "controllerName": "example.com/gateways" });
         let service = json!({ "group": "", "kind": "Service", "name": "web" });
         let spec = json!({ "parentRefs": [{ "name": "gateway" }, service] });
         fake.edit(|store| {
-            store.put(&path, json!({ "metadata": {}, "spec": spec, "status": { "parents": [gateway] } }));
+            store.put(
+                &path,
+                json!({ "metadata": {}, "spec": spec, "status": { "parents": [gateway] } }),
+            );
         });
         let (mesh, routes) = watch::channel(Some(Arc::new(observe(&fake, &path))));
         let (trigger, watcher) = drain::channel();
@@ -45,14 +49,20 @@ impl Harness {
                 mesh.send_replace(Some(Arc::new(observe(&server, &watched))));
             }
         });
-        Self { fake, path, _trigger: trigger }
+        Self {
+            fake,
+            path,
+            _trigger: trigger,
+        }
     }
 
     /// The controllers with an entry in the status.
     fn controllers(&self) -> Vec<String> {
         let route = self.fake.get(&self.path).unwrap();
         let entries = route["status"]["parents"].as_array().unwrap().iter();
-        entries.map(|entry| entry["controllerName"].as_str().unwrap().to_owned()).collect()
+        entries
+            .map(|entry| entry["controllerName"].as_str().unwrap().to_owned())
+            .collect()
     }
 
     async fn until(&self, expected: &[&str]) {
@@ -61,27 +71,42 @@ impl Harness {
     }
 
     fn patches(&self) -> usize {
-        self.fake.calls().iter().filter(|call| call.method == Method::PATCH).count()
+        self.fake
+            .calls()
+            .iter()
+            .filter(|call| call.method == Method::PATCH)
+            .count()
     }
 }
 
 fn observe(fake: &FakeApiServer, path: &str) -> Translation {
     let json = fake.get(path).unwrap().to_string();
     let key = ObjectKey::from("demo/a".to_owned());
-    let route = RouteObject::read(&HttpRoute::RESOURCE, &Document::from_json(key.clone(), &json), None);
+    let route = RouteObject::read(
+        &HttpRoute::RESOURCE,
+        &Document::from_json(key.clone(), &json),
+        None,
+    );
     let routes = route.map(|route| ((&HttpRoute::RESOURCE, key), Arc::new(route)));
-    let mesh = MeshObjects { routes: routes.into_iter().collect(), ..MeshObjects::default() };
+    let mesh = MeshObjects {
+        routes: routes.into_iter().collect(),
+        ..MeshObjects::default()
+    };
     translate(&Default::default(), mesh, clusterset())
 }
 
 #[tokio::test(start_paused = true)]
 async fn entries_of_others_are_kept_and_nothing_is_written_twice() {
     let harness = Harness::new();
-    harness.until(&["example.com/gateways", "isthmus.dev/mesh"]).await;
+    harness
+        .until(&["example.com/gateways", "isthmus.dev/mesh"])
+        .await;
     tokio::time::sleep(LONG).await;
     assert_eq!(harness.patches(), 1);
     harness.fake.edit(|store| {
-        store.change(&harness.path, |route| route["spec"]["parentRefs"] = json!([{ "name": "gateway" }]));
+        store.change(&harness.path, |route| {
+            route["spec"]["parentRefs"] = json!([{ "name": "gateway" }])
+        });
     });
     harness.until(&["example.com/gateways"]).await;
     tokio::time::sleep(LONG).await;
@@ -94,7 +119,9 @@ async fn failed_write_is_repeated() {
     for status in [403, 409, 500] {
         let harness = Harness::new();
         harness.fake.inject("/status", 3, fault(status));
-        harness.until(&["example.com/gateways", "isthmus.dev/mesh"]).await;
+        harness
+            .until(&["example.com/gateways", "isthmus.dev/mesh"])
+            .await;
         assert_eq!(harness.patches(), 4, "{status}");
     }
 }
@@ -106,11 +133,22 @@ async fn writer_gives_way_to_controller_that_removes_its_entries() {
     tokio::spawn(async move {
         let mut changes = fake.observed();
         while changes.changed().await.is_ok() {
-            if !observe(&fake, &path).mesh.routes.values().all(|route| route.status.is_empty()) {
-                fake.edit(|store| store.change(&path, |route| route["status"]["parents"] = json!([])));
+            if !observe(&fake, &path)
+                .mesh
+                .routes
+                .values()
+                .all(|route| route.status.is_empty())
+            {
+                fake.edit(|store| {
+                    store.change(&path, |route| route["status"]["parents"] = json!([]))
+                });
             }
         }
     });
     tokio::time::sleep(LONG).await;
-    assert!((5..40).contains(&harness.patches()), "{}", harness.patches());
+    assert!(
+        (5..40).contains(&harness.patches()),
+        "{}",
+        harness.patches()
+    );
 }

@@ -24,7 +24,10 @@ pub(super) async fn run(client: Client, mut desired: Desired) {
     let _ = desired.wait_for(Option::is_some).await;
     loop {
         if let Err(message) = search(&client, &desired).await {
-            tracing::warn!(message, "cannot delete the Envoys of former Gateways, retrying");
+            tracing::warn!(
+                message,
+                "cannot delete the Envoys of former Gateways, retrying"
+            );
         }
         tokio::time::sleep(INTERVAL).await;
     }
@@ -35,14 +38,22 @@ async fn search(client: &Client, desired: &Desired) -> Result<(), String> {
     let (label, value) = MANAGED_LABEL;
     let (mut next, mut result) = (String::new(), Ok(()));
     loop {
-        let page =
-            format!("/apis/apps/v1/deployments?labelSelector={label}%3D{value}&limit={PAGE}&continue={next}");
-        let response = call::get(client, &page).await.map_err(|error| error.to_string())?;
+        let page = format!(
+            "/apis/apps/v1/deployments?labelSelector={label}%3D{value}&limit={PAGE}&continue={next}"
+        );
+        let response = call::get(client, &page)
+            .await
+            .map_err(|error| error.to_string())?;
         if !response.status.is_success() {
             return Err(response.error_status().message);
         }
         let list: Value = response.object().map_err(|error| error.to_string())?;
-        for deployment in list.get("items").and_then(Value::as_array).into_iter().flatten() {
+        for deployment in list
+            .get("items")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+        {
             // Read after the page, so that it includes each Gateway whose Deployment the page has.
             let wanted = desired.borrow().clone();
             if let Some(wanted) = wanted
@@ -59,8 +70,13 @@ async fn search(client: &Client, desired: &Desired) -> Result<(), String> {
 }
 
 /// Deletes a Deployment and the objects that belong to it, as far as no Gateway needs them.
-async fn delete_unused(client: &Client, deployment: &Value, wanted: &GatewayObjects) -> Result<(), String> {
-    let [namespace, name] = ["/metadata/namespace", "/metadata/name"].map(|field| text(deployment, field));
+async fn delete_unused(
+    client: &Client,
+    deployment: &Value,
+    wanted: &GatewayObjects,
+) -> Result<(), String> {
+    let [namespace, name] =
+        ["/metadata/namespace", "/metadata/name"].map(|field| text(deployment, field));
     let is_wanted = |kind: &str, name: &str| {
         let fields = ["/kind", "/metadata/namespace", "/metadata/name"];
         wanted
@@ -73,9 +89,17 @@ async fn delete_unused(client: &Client, deployment: &Value, wanted: &GatewayObje
     }) {
         return Ok(());
     }
-    let (internal, account) =
-        (internal_name(name), text(deployment, "/spec/template/spec/serviceAccountName"));
-    let name_of = |kind| if kind == "ServiceAccount" && !account.is_empty() { account } else { name };
+    let (internal, account) = (
+        internal_name(name),
+        text(deployment, "/spec/template/spec/serviceAccountName"),
+    );
+    let name_of = |kind| {
+        if kind == "ServiceAccount" && !account.is_empty() {
+            account
+        } else {
+            name
+        }
+    };
     let mut unused = Vec::new();
     if !is_wanted("Service", &internal) {
         unused.push(("Service", internal.as_str()));
@@ -84,7 +108,9 @@ async fn delete_unused(client: &Client, deployment: &Value, wanted: &GatewayObje
         unused.extend(RESOURCES.map(|(kind, _)| (kind, name_of(kind))));
     }
     for (kind, name) in unused {
-        let Some(path) = path(kind, namespace) else { continue };
+        let Some(path) = path(kind, namespace) else {
+            continue;
+        };
         let deleted = delete_managed(client, &format!("{path}/{name}")).await;
         deleted.map_err(|message| format!("{kind} {name}: {message}"))?;
     }
@@ -93,7 +119,9 @@ async fn delete_unused(client: &Client, deployment: &Value, wanted: &GatewayObje
 
 /// Deletes an object, unless it belongs to a user.
 pub(super) async fn delete_managed(client: &Client, path: &str) -> Result<(), String> {
-    let current = call::get(client, path).await.map_err(|error| error.to_string())?;
+    let current = call::get(client, path)
+        .await
+        .map_err(|error| error.to_string())?;
     if !current.status.is_success() {
         return Ok(());
     }
@@ -101,9 +129,17 @@ pub(super) async fn delete_managed(client: &Client, path: &str) -> Result<(), St
     if !is_managed(&current) {
         return Ok(());
     }
-    let options = json!({ "preconditions": { "uid": text(&current, "/metadata/uid") } }).to_string();
-    let deleted =
-        call::call(client, Method::DELETE, path, call::JSON, call::JSON, options.into_bytes()).await;
+    let options =
+        json!({ "preconditions": { "uid": text(&current, "/metadata/uid") } }).to_string();
+    let deleted = call::call(
+        client,
+        Method::DELETE,
+        path,
+        call::JSON,
+        call::JSON,
+        options.into_bytes(),
+    )
+    .await;
     match classify(Part::deletion, deleted) {
         Outcome::Done(_) | Outcome::Gone | Outcome::Conflict => Ok(()),
         other => Err(message(other)),

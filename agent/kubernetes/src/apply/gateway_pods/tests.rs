@@ -36,9 +36,18 @@ fn gateway() -> Option<Arc<GatewayObjects>> {
         let metadata = json!({ "namespace": "shop", "name": "web-isthmus", "labels": labels });
         json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": {} })
     };
-    let objects =
-        vec![object("v1", "ServiceAccount"), object("apps/v1", "Deployment"), object("v1", "Service")];
-    Some(Arc::new([(ObjectKey::from("shop/web".to_owned()), ("web-isthmus".to_owned(), objects))].into()))
+    let objects = vec![
+        object("v1", "ServiceAccount"),
+        object("apps/v1", "Deployment"),
+        object("v1", "Service"),
+    ];
+    Some(Arc::new(
+        [(
+            ObjectKey::from("shop/web".to_owned()),
+            ("web-isthmus".to_owned(), objects),
+        )]
+        .into(),
+    ))
 }
 
 const RESOURCES: [&str; 3] = ["serviceaccounts", "deployments", "services"];
@@ -54,7 +63,9 @@ async fn gateway_has_envoys_until_it_belongs_to_another_controller() {
     let (cluster, cluster_seen) = watch::channel(());
     let (desired, mut states, _drain) = start(&fake, cluster_seen);
     desired.send_replace(gateway());
-    eventually(LONG, async || existing(&fake) == RESOURCES).await.unwrap();
+    eventually(LONG, async || existing(&fake) == RESOURCES)
+        .await
+        .unwrap();
     assert!(!states.borrow().values().any(|state| state.is_ready));
     tokio::time::sleep(LONG).await;
     // What Kubernetes adds.
@@ -68,29 +79,50 @@ async fn gateway_has_envoys_until_it_belongs_to_another_controller() {
     });
     let changed_at = Instant::now();
     cluster.send_replace(());
-    let ready = |states: &Arc<BTreeMap<ObjectKey, EnvoyState>>| states.values().any(|state| state.is_ready);
+    let ready =
+        |states: &Arc<BTreeMap<ObjectKey, EnvoyState>>| states.values().any(|state| state.is_ready);
     let states = states.wait_for(ready).await.unwrap().clone();
-    assert!(changed_at.elapsed() < Duration::from_secs(1), "{:?}", changed_at.elapsed());
+    assert!(
+        changed_at.elapsed() < Duration::from_secs(1),
+        "{:?}",
+        changed_at.elapsed()
+    );
     let addresses: Vec<_> = states.values().flat_map(|state| &state.addresses).collect();
-    assert_eq!(addresses, [&GatewayAddress::Ip("10.0.0.1".parse().unwrap())]);
+    assert_eq!(
+        addresses,
+        [&GatewayAddress::Ip("10.0.0.1".parse().unwrap())]
+    );
     // Deleted objects come back.
     fake.edit(|store| store.remove(&key("services", "shop/web-isthmus")));
-    eventually(LONG, async || existing(&fake) == RESOURCES).await.unwrap();
+    eventually(LONG, async || existing(&fake) == RESOURCES)
+        .await
+        .unwrap();
     desired.send_replace(Some(Arc::default()));
-    eventually(LONG, async || existing(&fake).is_empty()).await.unwrap();
+    eventually(LONG, async || existing(&fake).is_empty())
+        .await
+        .unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn objects_of_users_stay_unchanged() {
     let fake = FakeApiServer::new();
     let service = key("services", "shop/web-isthmus");
-    fake.edit(|store| store.put(&service, json!({ "metadata": {}, "spec": { "type": "NodePort" } })));
+    fake.edit(|store| {
+        store.put(
+            &service,
+            json!({ "metadata": {}, "spec": { "type": "NodePort" } }),
+        )
+    });
     let before = fake.get(&service);
     let (desired, _states, _drain) = start(&fake, watch::channel(()).1);
     desired.send_replace(gateway());
-    eventually(LONG, async || existing(&fake) == RESOURCES).await.unwrap();
+    eventually(LONG, async || existing(&fake) == RESOURCES)
+        .await
+        .unwrap();
     desired.send_replace(Some(Arc::default()));
-    eventually(LONG, async || existing(&fake) == ["services"]).await.unwrap();
+    eventually(LONG, async || existing(&fake) == ["services"])
+        .await
+        .unwrap();
     assert_eq!(fake.get(&service), before);
 }
 
@@ -103,12 +135,20 @@ async fn many_gateways_of_one_namespace_do_not_delay_another_namespace() {
     for name in (0..50).map(|index| format!("edge-{index}")) {
         let mut objects = objects.clone();
         for object in &mut objects {
-            (object["metadata"]["namespace"], object["metadata"]["name"]) = (json!("busy"), json!(name));
+            (object["metadata"]["namespace"], object["metadata"]["name"]) =
+                (json!("busy"), json!(name));
         }
         all.insert(format!("busy/{name}").into(), (name, objects));
     }
     desired.send_replace(Some(all.into()));
-    let first = states.wait_for(|states| !states.is_empty()).await.unwrap().clone();
-    assert!(first.len() < 20 && first.contains_key(&"shop/web".to_owned().into()), "{first:?}");
+    let first = states
+        .wait_for(|states| !states.is_empty())
+        .await
+        .unwrap()
+        .clone();
+    assert!(
+        first.len() < 20 && first.contains_key(&"shop/web".to_owned().into()),
+        "{first:?}"
+    );
     states.wait_for(|states| states.len() == 51).await.unwrap();
 }

@@ -7,11 +7,16 @@ use agent_data_plane::ServicePortId;
 use agent_exports::LocalView;
 use agent_imports::{PlanConfig, VipView};
 use agent_mcs::{CatalogBuilder, EgressPorts, Input, PortRange};
-use federation_model::{Cluster, Export, FederationView, IpFamily, Revision, ServiceId, VipRanges, testing};
+use federation_model::{
+    Cluster, Export, FederationView, IpFamily, Revision, ServiceId, VipRanges, testing,
+};
 
 /// The input with this number of services: `demo/s0`, `demo/s1` and so on, with this port.
 pub(crate) fn input(services: usize, port: u16) -> Input {
-    let mut view = FederationView { revision: Revision(1), ..FederationView::default() };
+    let mut view = FederationView {
+        revision: Revision(1),
+        ..FederationView::default()
+    };
     let mut egress = EgressPorts::new(PortRange::default());
     let mut ports = Vec::new();
     for cluster in ["east", "west"] {
@@ -21,9 +26,20 @@ pub(crate) fn input(services: usize, port: u16) -> Input {
     for index in 0..services {
         let service: ServiceId = format!("demo/s{index}").parse().unwrap();
         let export = export(&service, port);
-        ports.push(ServicePortId { service: service.clone(), port: port.try_into().unwrap() });
-        view.vips.insert(service.clone(), VipRanges::DEFAULT.nth(u32::try_from(index).unwrap()).unwrap());
-        view.exports.insert(service, Arc::new(BTreeMap::from([(export.cluster.clone(), Arc::new(export))])));
+        ports.push(ServicePortId {
+            service: service.clone(),
+            port: port.try_into().unwrap(),
+        });
+        view.vips.insert(
+            service.clone(),
+            VipRanges::DEFAULT
+                .nth(u32::try_from(index).unwrap())
+                .unwrap(),
+        );
+        view.exports.insert(
+            service,
+            Arc::new(BTreeMap::from([(export.cluster.clone(), Arc::new(export))])),
+        );
     }
     egress.assign(ports, &Default::default());
     Input {
@@ -62,5 +78,8 @@ fn export(service: &ServiceId, port: u16) -> Export {
 }
 
 fn member(id: &str) -> Cluster {
-    Cluster { trust_domain: format!("{id}.example").parse().unwrap(), ..testing::cluster(id) }
+    Cluster {
+        trust_domain: format!("{id}.example").parse().unwrap(),
+        ..testing::cluster(id)
+    }
 }

@@ -43,15 +43,30 @@ impl Harness {
         let status = controller.status();
         let (trigger, watcher) = drain::channel();
         let task = tokio::spawn(controller.run(watcher));
-        Self { fake, input, status, trigger: Some(trigger), task, registry }
+        Self {
+            fake,
+            input,
+            status,
+            trigger: Some(trigger),
+            task,
+            registry,
+        }
     }
 
     /// Waits until no difference is left and no write is running.
     pub(super) async fn settled(&self) {
         let is_idle = |status: &ApplyStatus| status.pending == 0 && status.in_flight == 0;
         // The difference is expensive, so compute it last.
-        let settled = eventually(LONG, async || is_idle(&self.status.borrow()) && self.left() == 0).await;
-        assert!(settled.is_ok(), "{} left: {:#?}", self.left(), self.status.borrow());
+        let settled = eventually(LONG, async || {
+            is_idle(&self.status.borrow()) && self.left() == 0
+        })
+        .await;
+        assert!(
+            settled.is_ok(),
+            "{} left: {:#?}",
+            self.left(),
+            self.status.borrow()
+        );
     }
 
     /// The number of missing writes.

@@ -33,7 +33,10 @@ fn event() -> impl Strategy<Value = Event> {
         (0_usize..6, 80_u16..83).prop_map(|(services, port)| Event::Exports(services, port)),
         (0_usize..6).prop_map(Event::Edit),
         (0_usize..6).prop_map(Event::Delete),
-        (prop_oneof![Just(409), Just(429), Just(500), Just(503), Just(403)], 1_usize..5)
+        (
+            prop_oneof![Just(409), Just(429), Just(500), Just(503), Just(403)],
+            1_usize..5
+        )
             .prop_map(|(status, times)| Event::Fault(status, times)),
         any::<bool>().prop_map(Event::Watches),
         (0_u64..500).prop_map(Event::Elapsed),
@@ -54,7 +57,8 @@ async fn run(events: Vec<Event>) {
     let fake = FakeApiServer::new();
     fake.edit(|store| store.put(&key("namespaces", "demo"), json!({})));
     // Objects of an earlier run.
-    let stale = json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": "isthmus"}}, "spec": {}});
+    let stale =
+        json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": "isthmus"}}, "spec": {}});
     fake.edit(|store| store.put(&key("serviceimports", "demo/s3"), stale.clone()));
     fake.edit(|store| store.put(&key("serviceimports", "demo/old"), stale));
     let harness = Harness::on(fake, 2);
@@ -62,14 +66,20 @@ async fn run(events: Vec<Event>) {
         let import = |index: usize| key("serviceimports", &format!("demo/s{index}"));
         match event {
             Event::Exports(services, port) => {
-                harness.input.send_replace(Arc::new(fixture::input(services, port)));
+                harness
+                    .input
+                    .send_replace(Arc::new(fixture::input(services, port)));
             }
             Event::Edit(index) => harness.fake.edit(|store| {
-                store.change(&import(index), |value| value["spec"]["ips"] = json!(["10.0.0.1"]));
+                store.change(&import(index), |value| {
+                    value["spec"]["ips"] = json!(["10.0.0.1"])
+                });
             }),
             Event::Delete(index) => harness.fake.edit(|store| store.remove(&import(index))),
             Event::Fault(status, times) => {
-                harness.fake.inject("demo", times, Fault::Respond(status, "{}".into(), None));
+                harness
+                    .fake
+                    .inject("demo", times, Fault::Respond(status, "{}".into(), None));
             }
             Event::Watches(deliver) => harness.fake.set_watches_deliver(deliver),
             Event::Elapsed(millis) => elapse(Duration::from_millis(millis)).await,
@@ -79,13 +89,20 @@ async fn run(events: Vec<Event>) {
     harness.fake.clear_faults();
     harness.fake.set_watches_deliver(true);
     harness.settled().await;
-    assert!(!harness.fake.concurrency().1, "two concurrent writes of one object");
+    assert!(
+        !harness.fake.concurrency().1,
+        "two concurrent writes of one object"
+    );
     elapse(Duration::from_secs(1)).await;
     harness.fake.clear_calls();
     elapse(LONG).await;
     let calls = harness.fake.calls();
     assert!(calls.is_empty(), "still writing: {calls:#?}");
-    assert!(harness.status().failing.is_empty(), "{:#?}", harness.status());
+    assert!(
+        harness.status().failing.is_empty(),
+        "{:#?}",
+        harness.status()
+    );
 }
 
 /// Advances the paused clock and runs everything that becomes due.

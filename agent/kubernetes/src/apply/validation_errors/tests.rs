@@ -12,31 +12,58 @@ use crate::write_errors::WriteErrors;
 const LONG: Duration = Duration::from_secs(600);
 
 fn problem(name: &str, severity: Severity) -> Problem {
-    let object = Subject::Object(&VirtualService::RESOURCE, ObjectKey::from(format!("shop/{name}")));
-    let problem = Problem::of_object(severity, Reason::UnknownService, object, "there is no Service");
-    Problem { field: Some("spec.http[0]".to_owned()), ..problem }
+    let object = Subject::Object(
+        &VirtualService::RESOURCE,
+        ObjectKey::from(format!("shop/{name}")),
+    );
+    let problem = Problem::of_object(
+        severity,
+        Reason::UnknownService,
+        object,
+        "there is no Service",
+    );
+    Problem {
+        field: Some("spec.http[0]".to_owned()),
+        ..problem
+    }
 }
 
 /// Status, reason and message of the condition.
 fn condition_of(fake: &FakeApiServer, name: &str) -> Vec<String> {
-    let object = fake.get(&key("virtualservices", &format!("shop/{name}"))).unwrap();
+    let object = fake
+        .get(&key("virtualservices", &format!("shop/{name}")))
+        .unwrap();
     let (own, _) = conditions(&object["status"]);
-    let text = |field: &str| own.first().map(|own| own[field].as_str().unwrap().to_owned());
-    ["status", "reason", "message"].into_iter().filter_map(text).collect()
+    let text = |field: &str| {
+        own.first()
+            .map(|own| own[field].as_str().unwrap().to_owned())
+    };
+    ["status", "reason", "message"]
+        .into_iter()
+        .filter_map(text)
+        .collect()
 }
 
 #[tokio::test(start_paused = true)]
 async fn errors_are_in_the_status_and_in_events_until_they_are_corrected() {
     let fake = FakeApiServer::new();
-    let former = json!({ "type": CONDITION, "status": "False", "reason": "Weights", "message": "former" });
+    let former =
+        json!({ "type": CONDITION, "status": "False", "reason": "Weights", "message": "former" });
     let of_istio = json!({ "type": "Reconciled", "status": "True" });
     fake.edit(|store| {
-        store.put(&key("virtualservices", "shop/web"), json!({ "metadata": {}, "spec": {} }));
+        store.put(
+            &key("virtualservices", "shop/web"),
+            json!({ "metadata": {}, "spec": {} }),
+        );
         let status = json!({ "conditions": [of_istio, former] });
         let object = json!({ "metadata": {}, "spec": {}, "status": status });
         store.put(&key("virtualservices", "shop/former"), object);
     });
-    fake.inject("virtualservices/web/status", 1, Fault::Respond(503, String::new(), None));
+    fake.inject(
+        "virtualservices/web/status",
+        1,
+        Fault::Respond(503, String::new(), None),
+    );
     let (_source, source) = watch::channel(Arc::default());
     let (problems, routes) = watch::channel(Arc::default());
     let (_trigger, watcher) = drain::channel();
@@ -47,13 +74,28 @@ async fn errors_are_in_the_status_and_in_events_until_they_are_corrected() {
         watcher,
     ));
 
-    problems.send_replace(Arc::new(vec![problem("web", Severity::Error), problem("gone", Severity::Error)]));
-    let expected = ["False", "UnknownService", "spec.http[0]: there is no Service"];
-    eventually(LONG, async || condition_of(&fake, "web") == expected).await.unwrap();
-    eventually(LONG, async || condition_of(&fake, "former") == ["True", "Valid", ""]).await.unwrap();
+    problems.send_replace(Arc::new(vec![
+        problem("web", Severity::Error),
+        problem("gone", Severity::Error),
+    ]));
+    let expected = [
+        "False",
+        "UnknownService",
+        "spec.http[0]: there is no Service",
+    ];
+    eventually(LONG, async || condition_of(&fake, "web") == expected)
+        .await
+        .unwrap();
+    eventually(LONG, async || {
+        condition_of(&fake, "former") == ["True", "Valid", ""]
+    })
+    .await
+    .unwrap();
     let object = fake.get(&key("virtualservices", "shop/former")).unwrap();
     assert_eq!(object["status"]["conditions"][0], of_istio);
-    eventually(LONG, async || !fake.calls_of("/events").is_empty()).await.unwrap();
+    eventually(LONG, async || !fake.calls_of("/events").is_empty())
+        .await
+        .unwrap();
     let events = fake.calls_of("/events");
     let regarding = &events[0].json()["regarding"];
     assert_eq!(
@@ -63,9 +105,17 @@ async fn errors_are_in_the_status_and_in_events_until_they_are_corrected() {
     assert_eq!(events[0].json()["reason"], "UnknownService");
 
     problems.send_replace(Arc::new(vec![problem("web", Severity::Warning)]));
-    eventually(LONG, async || condition_of(&fake, "web").first().is_some_and(|status| status == "True"))
-        .await
-        .unwrap();
+    eventually(LONG, async || {
+        condition_of(&fake, "web")
+            .first()
+            .is_some_and(|status| status == "True")
+    })
+    .await
+    .unwrap();
     problems.send_replace(Arc::default());
-    eventually(LONG, async || condition_of(&fake, "web") == ["True", "Valid", ""]).await.unwrap();
+    eventually(LONG, async || {
+        condition_of(&fake, "web") == ["True", "Valid", ""]
+    })
+    .await
+    .unwrap();
 }

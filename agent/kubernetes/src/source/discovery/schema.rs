@@ -49,8 +49,16 @@ impl Schema {
 
     /// The fields of ServiceImport. The document is requested again when its URL changes. After an error the last known
     /// fields are returned.
-    pub(super) async fn import_fields(&mut self, client: &Client, version: McsVersion) -> ImportFields {
-        let path = format!("apis/{}/{}", ServiceImports::RESOURCE.group, version.as_str());
+    pub(super) async fn import_fields(
+        &mut self,
+        client: &Client,
+        version: McsVersion,
+    ) -> ImportFields {
+        let path = format!(
+            "apis/{}/{}",
+            ServiceImports::RESOURCE.group,
+            version.as_str()
+        );
         let index = match get(client, "/openapi/v3").await {
             Ok(body) => serde_json::from_slice::<Index>(&body).ok(),
             Err(_) => None,
@@ -72,18 +80,36 @@ impl Schema {
 
 /// Searches the schema of ServiceImport.
 fn import_fields(document: &Value) -> ImportFields {
-    let schemas = document.pointer("/components/schemas").and_then(Value::as_object);
+    let schemas = document
+        .pointer("/components/schemas")
+        .and_then(Value::as_object);
     let is_import = |schema: &&Value| {
-        let kinds = schema.get("x-kubernetes-group-version-kind").and_then(Value::as_array);
-        kinds.into_iter().flatten().any(|kind| kind.get("kind").is_some_and(|kind| kind == "ServiceImport"))
+        let kinds = schema
+            .get("x-kubernetes-group-version-kind")
+            .and_then(Value::as_array);
+        kinds
+            .into_iter()
+            .flatten()
+            .any(|kind| kind.get("kind").is_some_and(|kind| kind == "ServiceImport"))
     };
-    let import = schemas.into_iter().flat_map(|schemas| schemas.values()).find(is_import);
-    let Some(import) = import else { return ImportFields::default() };
-    let has =
-        |part: &str, field: &str| import.pointer(&format!("/properties/{part}/properties/{field}")).is_some();
+    let import = schemas
+        .into_iter()
+        .flat_map(|schemas| schemas.values())
+        .find(is_import);
+    let Some(import) = import else {
+        return ImportFields::default();
+    };
+    let has = |part: &str, field: &str| {
+        import
+            .pointer(&format!("/properties/{part}/properties/{field}"))
+            .is_some()
+    };
     ImportFields {
         slices: has("status", "endpointSliceObjects"),
-        lacks: ImportField::ALL.into_iter().filter(|field| !has("spec", field.as_str())).collect(),
+        lacks: ImportField::ALL
+            .into_iter()
+            .filter(|field| !has("spec", field.as_str()))
+            .collect(),
     }
 }
 
@@ -105,10 +131,28 @@ mod tests {
             }}})
         };
         let all = json!({"ipFamilies": {}, "internalTrafficPolicy": {}, "trafficDistribution": {}});
-        let newest = import_fields(&with(json!({"endpointSliceObjects": {"type": "string"}}), all));
-        assert_eq!(newest, ImportFields { slices: true, lacks: BTreeSet::new() });
+        let newest = import_fields(&with(
+            json!({"endpointSliceObjects": {"type": "string"}}),
+            all,
+        ));
+        assert_eq!(
+            newest,
+            ImportFields {
+                slices: true,
+                lacks: BTreeSet::new()
+            }
+        );
         let oldest = import_fields(&with(json!({"clusters": {}}), json!({"ports": {}})));
-        assert_eq!(oldest, ImportFields { slices: false, lacks: ImportField::ALL.into() });
-        assert_eq!(import_fields(&json!({"components": 7})), ImportFields::default());
+        assert_eq!(
+            oldest,
+            ImportFields {
+                slices: false,
+                lacks: ImportField::ALL.into()
+            }
+        );
+        assert_eq!(
+            import_fields(&json!({"components": 7})),
+            ImportFields::default()
+        );
     }
 }

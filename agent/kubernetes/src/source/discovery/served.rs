@@ -16,7 +16,9 @@ pub(super) type Served = BTreeMap<&'static Resource, &'static str>;
 
 /// The kinds that come with CRDs.
 pub(super) fn custom_kinds() -> impl Iterator<Item = &'static Resource> {
-    kinds().map(|kind| kind.resource()).filter(|resource| !resource.is_built_in())
+    kinds()
+        .map(|kind| kind.resource())
+        .filter(|resource| !resource.is_built_in())
 }
 
 /// Requests the resources of every group, and of its older versions while a kind is missing.
@@ -27,7 +29,9 @@ pub(super) async fn discover(client: &Client) -> Result<Served, ApiServerError> 
         for version in resource.versions {
             let names = match lists.entry((resource.group, *version)) {
                 Entry::Occupied(list) => list.into_mut(),
-                Entry::Vacant(free) => free.insert(resources(client, resource.group, version).await?),
+                Entry::Vacant(free) => {
+                    free.insert(resources(client, resource.group, version).await?)
+                }
             };
             if names.contains(&resource.name()) {
                 served.insert(resource, version);
@@ -50,13 +54,22 @@ struct ResourceName {
 }
 
 /// The resources of a version of a group; none if the version is not served.
-async fn resources(client: &Client, group: &str, version: &str) -> Result<Vec<String>, ApiServerError> {
+async fn resources(
+    client: &Client,
+    group: &str,
+    version: &str,
+) -> Result<Vec<String>, ApiServerError> {
     match get(client, &format!("/apis/{group}/{version}")).await {
         Ok(body) => {
-            let list: ResourceList = serde_json::from_slice(&body).map_err(|error| {
-                ApiServerError::InvalidResponse { detail: format!("the resources of {group}: {error}") }
-            })?;
-            Ok(list.resources.into_iter().map(|resource| resource.name).collect())
+            let list: ResourceList =
+                serde_json::from_slice(&body).map_err(|error| ApiServerError::InvalidResponse {
+                    detail: format!("the resources of {group}: {error}"),
+                })?;
+            Ok(list
+                .resources
+                .into_iter()
+                .map(|resource| resource.name)
+                .collect())
         }
         Err(ApiServerError::NotFound { .. }) => Ok(Vec::new()),
         Err(error) => Err(error),

@@ -28,7 +28,10 @@ pub(in crate::source) struct GatewayIndex {
 
 impl GatewayIndex {
     pub(super) fn new(id: Option<ServiceId>) -> Self {
-        Self { id, ..Self::default() }
+        Self {
+            id,
+            ..Self::default()
+        }
     }
 
     pub(in crate::source) fn set_service(
@@ -73,7 +76,9 @@ impl GatewayIndex {
 
     /// The addresses to publish.
     pub(in crate::source) fn current(&self) -> LocalGateways {
-        let Some(id) = &self.id else { return LocalGateways::default() };
+        let Some(id) = &self.id else {
+            return LocalGateways::default();
+        };
         let ready = self.ready().map(|(address, ..)| address).collect();
         let external = match &self.service {
             None => Err(format!("there is no Service {id} for the gateways")),
@@ -92,29 +97,53 @@ impl GatewayIndex {
             named = hosts(service, balancer);
         }
         match external {
-            _ if !named.is_empty() => LocalGateways { ready, named, ..LocalGateways::default() },
+            _ if !named.is_empty() => LocalGateways {
+                ready,
+                named,
+                ..LocalGateways::default()
+            },
             Ok(mut external) => {
                 external.sort();
                 external.dedup_by_key(|gateway| gateway.address);
                 external.truncate(MAX_GATEWAYS);
-                LocalGateways { ready, external, ..LocalGateways::default() }
+                LocalGateways {
+                    ready,
+                    external,
+                    ..LocalGateways::default()
+                }
             }
-            Err(problem) => LocalGateways { ready, problem: Some(problem), ..LocalGateways::default() },
+            Err(problem) => LocalGateways {
+                ready,
+                problem: Some(problem),
+                ..LocalGateways::default()
+            },
         }
     }
 
     fn kind(&self) -> &str {
-        let spec = self.service.as_ref().and_then(|(service, _)| service.spec.as_ref());
-        spec.and_then(|spec| spec.type_.as_deref()).unwrap_or("ClusterIP")
+        let spec = self
+            .service
+            .as_ref()
+            .and_then(|(service, _)| service.spec.as_ref());
+        spec.and_then(|spec| spec.type_.as_deref())
+            .unwrap_or("ClusterIP")
     }
 
     /// Ready endpoints, with the slice that each is in.
     fn ready(&self) -> impl Iterator<Item = (IpAddr, &LeanSlice, Option<&str>, Option<&str>)> {
         self.slices.values().flat_map(|slice| {
-            let ready = slice.endpoints.iter().filter(|endpoint| endpoint.conditions.ready.unwrap_or(true));
+            let ready = slice
+                .endpoints
+                .iter()
+                .filter(|endpoint| endpoint.conditions.ready.unwrap_or(true));
             ready.filter_map(move |endpoint| {
                 let address = endpoint.addresses.first()?.parse().ok()?;
-                Some((address, slice, endpoint.node_name.as_deref(), endpoint.zone.as_deref()))
+                Some((
+                    address,
+                    slice,
+                    endpoint.node_name.as_deref(),
+                    endpoint.zone.as_deref(),
+                ))
             })
         })
     }
@@ -126,23 +155,39 @@ impl GatewayIndex {
             let named = slice.ports.iter().find(|port| port.name.as_deref() == name);
             let port = u16::try_from(named.and_then(|port| port.port).unwrap_or(MTLS_PORT)).ok()?;
             let zone = zone.and_then(|zone| zone.parse().ok());
-            Some(Gateway { address: SocketAddr::new(address, port), zone, weight: 1 })
+            Some(Gateway {
+                address: SocketAddr::new(address, port),
+                zone,
+                weight: 1,
+            })
         });
         each.collect()
     }
 
     fn on_nodes(&self, service: &Service) -> Result<Vec<Gateway>, String> {
-        let port = mtls(service).and_then(|port| port.node_port).and_then(|port| u16::try_from(port).ok());
+        let port = mtls(service)
+            .and_then(|port| port.node_port)
+            .and_then(|port| u16::try_from(port).ok());
         let port = port.ok_or("the gateways' Service has no node port yet")?;
-        let local =
-            service.spec.as_ref().and_then(|spec| spec.external_traffic_policy.as_deref()) == Some("Local");
+        let local = service
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.external_traffic_policy.as_deref())
+            == Some("Local");
         // With externalTrafficPolicy Local, nodes without a gateway drop the traffic.
-        let with_gateway: BTreeSet<&str> = self.ready().filter_map(|(_, _, node, _)| node).collect();
+        let with_gateway: BTreeSet<&str> =
+            self.ready().filter_map(|(_, _, node, _)| node).collect();
         // A node port also works on nodes that are excluded from load balancers, such as the only node of a cluster.
         let preferred = self.nodes.values().any(|node| node.ready && !node.excluded);
-        let usable = self.nodes.iter().filter(|(_, node)| node.ready && (!preferred || !node.excluded));
+        let usable = self
+            .nodes
+            .iter()
+            .filter(|(_, node)| node.ready && (!preferred || !node.excluded));
         let reachable = usable.filter(|(name, _)| !local || with_gateway.contains(name.as_ref()));
-        let families = service.spec.as_ref().and_then(|spec| spec.ip_families.as_deref());
+        let families = service
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.ip_families.as_deref());
         let has_port = |address: &&IpAddr| {
             let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
             families.is_none_or(|families| families.iter().any(|name| name == family))
@@ -156,24 +201,38 @@ impl GatewayIndex {
             })
         });
         let gateways: Vec<Gateway> = gateways.collect();
-        if gateways.is_empty() { Err("no node with a gateway is ready".to_owned()) } else { Ok(gateways) }
+        if gateways.is_empty() {
+            Err("no node with a gateway is ready".to_owned())
+        } else {
+            Ok(gateways)
+        }
     }
 }
 
 fn balanced(service: &Service, balancer: &LoadBalancer) -> Result<Vec<Gateway>, String> {
     let port = mtls(service).and_then(|port| u16::try_from(port.port).ok());
     let port = port.ok_or("the gateways' Service has no TCP port")?;
-    let addresses: Vec<IpAddr> = balancer.ips.iter().filter_map(|ip| ip.parse().ok()).collect();
+    let addresses: Vec<IpAddr> = balancer
+        .ips
+        .iter()
+        .filter_map(|ip| ip.parse().ok())
+        .collect();
     if addresses.is_empty() {
         return Err("the gateways' Service has no address from its load balancer yet".to_owned());
     }
-    let gateway = |address| Gateway { address: SocketAddr::new(address, port), zone: None, weight: 1 };
+    let gateway = |address| Gateway {
+        address: SocketAddr::new(address, port),
+        zone: None,
+        weight: 1,
+    };
     Ok(addresses.into_iter().map(gateway).collect())
 }
 
 /// The host names of the load balancer.
 fn hosts(service: &Service, balancer: &LoadBalancer) -> Vec<NamedGateway> {
-    let Some(port) = mtls(service).and_then(|port| u16::try_from(port.port).ok()) else { return Vec::new() };
+    let Some(port) = mtls(service).and_then(|port| u16::try_from(port.port).ok()) else {
+        return Vec::new();
+    };
     let named = |host: &String| Some(NamedGateway::new(host.parse().ok()?, port.try_into().ok()?));
     balancer.hostnames.iter().filter_map(named).collect()
 }
@@ -181,7 +240,11 @@ fn hosts(service: &Service, balancer: &LoadBalancer) -> Vec<NamedGateway> {
 /// The mTLS port: by name, otherwise by number, otherwise the first TCP port.
 fn mtls(service: &Service) -> Option<&ServicePort> {
     let ports = service.spec.as_ref()?.ports.as_deref()?;
-    let tcp = || ports.iter().filter(|port| port.protocol.as_deref().unwrap_or("TCP") == "TCP");
+    let tcp = || {
+        ports
+            .iter()
+            .filter(|port| port.protocol.as_deref().unwrap_or("TCP") == "TCP")
+    };
     tcp()
         .find(|port| port.name.as_deref() == Some(MTLS_NAME))
         .or_else(|| tcp().find(|port| port.port == MTLS_PORT))

@@ -26,15 +26,28 @@ pub(in crate::source) struct LocalIndex {
 impl LocalIndex {
     /// The index of a snapshot. The first list of a kind replaces its objects.
     pub(super) fn from_snapshot(objects: &LocalObjects) -> Self {
-        let mut index = Self { objects: objects.clone(), ..Self::default() };
-        index.services =
-            objects.services.iter().map(|(id, service)| (id.clone(), Arc::clone(service))).collect();
+        let mut index = Self {
+            objects: objects.clone(),
+            ..Self::default()
+        };
+        index.services = objects
+            .services
+            .iter()
+            .map(|(id, service)| (id.clone(), Arc::clone(service)))
+            .collect();
         for (service, slices) in &objects.slices {
             for (name, slice) in slices.iter() {
                 let name: Arc<str> = name.as_str().into();
-                let key = ObjectKey { namespace: service.namespace.as_str().into(), name: Arc::clone(&name) };
+                let key = ObjectKey {
+                    namespace: service.namespace.as_str().into(),
+                    name: Arc::clone(&name),
+                };
                 index.slice_services.insert(key, service.clone());
-                index.slices.entry(service.clone()).or_default().insert(name, LeanSlice::from_slice(slice));
+                index
+                    .slices
+                    .entry(service.clone())
+                    .or_default()
+                    .insert(name, LeanSlice::from_slice(slice));
             }
         }
         index
@@ -50,14 +63,22 @@ impl LocalIndex {
         &mut self.objects
     }
 
-    pub(in crate::source) fn set_export(&mut self, id: ServiceId, export: Arc<ServiceExport>) -> bool {
+    pub(in crate::source) fn set_export(
+        &mut self,
+        id: ServiceId,
+        export: Arc<ServiceExport>,
+    ) -> bool {
         let is_new = !self.objects.exports.contains_key(&id);
         if is_new {
             if let Some(service) = self.services.get(&id) {
-                self.objects.services.insert(id.clone(), Arc::clone(service));
+                self.objects
+                    .services
+                    .insert(id.clone(), Arc::clone(service));
             }
             if let Some(slices) = self.slices.get(&id) {
-                self.objects.slices.insert(id.clone(), Arc::new(to_slices(&id, slices)));
+                self.objects
+                    .slices
+                    .insert(id.clone(), Arc::new(to_slices(&id, slices)));
             }
         }
         put(&mut self.objects.exports, id, export)
@@ -107,21 +128,28 @@ impl LocalIndex {
         let exported = self.objects.exports.contains_key(&service);
         if exported {
             let published = self.objects.slices.entry(service).or_default();
-            Arc::make_mut(published).insert(key.name.as_ref().to_owned(), Arc::new(lean.to_slice(Some(key))));
+            Arc::make_mut(published).insert(
+                key.name.as_ref().to_owned(),
+                Arc::new(lean.to_slice(Some(key))),
+            );
         }
         slices.insert(Arc::clone(&key.name), lean);
         exported || moved
     }
 
     pub(in crate::source) fn remove_slice(&mut self, key: &ObjectKey) -> bool {
-        let Some(service) = self.slice_services.remove(key) else { return false };
+        let Some(service) = self.slice_services.remove(key) else {
+            return false;
+        };
         if let Some(slices) = self.slices.get_mut(&service) {
             slices.remove(&key.name);
             if slices.is_empty() {
                 self.slices.remove(&service);
             }
         }
-        let Some(published) = self.objects.slices.get_mut(&service) else { return false };
+        let Some(published) = self.objects.slices.get_mut(&service) else {
+            return false;
+        };
         let slices = Arc::make_mut(published);
         let removed = slices.remove(key.name.as_ref()).is_some();
         if slices.is_empty() {
@@ -133,7 +161,11 @@ impl LocalIndex {
     /// A Service and its EndpointSlices, also if it is not exported.
     pub(super) fn service_with_slices(&self, id: &ServiceId) -> Option<(Arc<Service>, Slices)> {
         let service = self.services.get(id)?;
-        let slices = self.slices.get(id).map(|slices| to_slices(id, slices)).unwrap_or_default();
+        let slices = self
+            .slices
+            .get(id)
+            .map(|slices| to_slices(id, slices))
+            .unwrap_or_default();
         Some((Arc::clone(service), slices))
     }
 
@@ -160,14 +192,23 @@ impl LocalIndex {
 
     /// The namespaces of all Services and ServiceExports.
     pub(in crate::source) fn used_namespaces(&self) -> impl Iterator<Item = &Namespace> {
-        self.services.keys().chain(self.objects.exports.keys()).map(|id| &id.namespace)
+        self.services
+            .keys()
+            .chain(self.objects.exports.keys())
+            .map(|id| &id.namespace)
     }
 }
 
 fn to_slices(id: &ServiceId, slices: &LeanSlices) -> Slices {
     let of = |(name, slice): (&Arc<str>, &LeanSlice)| {
-        let key = ObjectKey { namespace: id.namespace.as_str().into(), name: Arc::clone(name) };
-        (name.as_ref().to_owned(), Arc::new(slice.to_slice(Some(&key))))
+        let key = ObjectKey {
+            namespace: id.namespace.as_str().into(),
+            name: Arc::clone(name),
+        };
+        (
+            name.as_ref().to_owned(),
+            Arc::new(slice.to_slice(Some(&key))),
+        )
     };
     slices.iter().map(of).collect()
 }

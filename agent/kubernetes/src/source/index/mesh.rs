@@ -25,7 +25,10 @@ pub(in crate::source) struct MeshIndex {
 
 impl MeshIndex {
     pub(super) fn new(enabled: bool) -> Self {
-        Self { enabled, ..Self::default() }
+        Self {
+            enabled,
+            ..Self::default()
+        }
     }
 
     pub(in crate::source) fn is_enabled(&self) -> bool {
@@ -33,7 +36,11 @@ impl MeshIndex {
     }
 
     /// Sets the cluster IPs of a Service; `None` for a deleted one.
-    pub(in crate::source) fn set_service(&mut self, id: &ServiceId, cluster_ips: Option<Vec<IpAddr>>) {
+    pub(in crate::source) fn set_service(
+        &mut self,
+        id: &ServiceId,
+        cluster_ips: Option<Vec<IpAddr>>,
+    ) {
         if !self.enabled {
             return;
         }
@@ -45,7 +52,11 @@ impl MeshIndex {
     }
 
     /// Sets the cluster IPs of a derived Service; `None` for a deleted one.
-    pub(in crate::source) fn set_derived(&mut self, id: &ServiceId, cluster_ips: Option<&Vec<IpAddr>>) {
+    pub(in crate::source) fn set_derived(
+        &mut self,
+        id: &ServiceId,
+        cluster_ips: Option<&Vec<IpAddr>>,
+    ) {
         let services = &mut self.objects.derived_services;
         self.objects_changed |= match cluster_ips {
             Some(addresses) if self.enabled => {
@@ -92,19 +103,36 @@ impl MeshIndex {
     }
 
     pub(in crate::source) fn set_pod(&mut self, key: ObjectKey, pod: MeshPod, has_sidecar: bool) {
-        let MeshObjects { pods, pods_without_sidecar, .. } = &mut self.objects;
-        let (own, other) =
-            if has_sidecar { (pods, pods_without_sidecar) } else { (pods_without_sidecar, pods) };
+        let MeshObjects {
+            pods,
+            pods_without_sidecar,
+            ..
+        } = &mut self.objects;
+        let (own, other) = if has_sidecar {
+            (pods, pods_without_sidecar)
+        } else {
+            (pods_without_sidecar, pods)
+        };
         self.objects_changed |= other.remove(&key).is_some() | put(own, key, Arc::new(pod));
     }
 
     pub(in crate::source) fn remove_pod(&mut self, key: &ObjectKey) {
-        let MeshObjects { pods, pods_without_sidecar, .. } = &mut self.objects;
-        self.objects_changed |= pods.remove(key).or_else(|| pods_without_sidecar.remove(key)).is_some();
+        let MeshObjects {
+            pods,
+            pods_without_sidecar,
+            ..
+        } = &mut self.objects;
+        self.objects_changed |= pods
+            .remove(key)
+            .or_else(|| pods_without_sidecar.remove(key))
+            .is_some();
     }
 
     pub(in crate::source) fn pod_keys(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.objects.pods.keys().chain(self.objects.pods_without_sidecar.keys())
+        self.objects
+            .pods
+            .keys()
+            .chain(self.objects.pods_without_sidecar.keys())
     }
 
     /// Sets what the status of a route depends on; `None` for a route that needs no status, and for other objects.
@@ -122,7 +150,11 @@ impl MeshIndex {
     }
 
     pub(super) fn route_keys(&self, kind: &Resource) -> impl Iterator<Item = ObjectKey> {
-        let routes = self.objects.routes.keys().filter(move |(other, _)| *other == kind);
+        let routes = self
+            .objects
+            .routes
+            .keys()
+            .filter(move |(other, _)| *other == kind);
         routes.map(|(_, key)| key.clone())
     }
 

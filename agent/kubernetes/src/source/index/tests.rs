@@ -10,11 +10,16 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::source::kinds::{EndpointSlices, Namespaces, Nodes, ServiceExports, Services, WatchedKind};
+use crate::source::kinds::{
+    EndpointSlices, Namespaces, Nodes, ServiceExports, Services, WatchedKind,
+};
 
 fn item(kind: KindRef, object: &Value) -> Item {
     let text = |field: &str| Arc::from(object["metadata"][field].as_str().unwrap_or_default());
-    let key = ObjectKey { namespace: text("namespace"), name: text("name") };
+    let key = ObjectKey {
+        namespace: text("namespace"),
+        name: text("name"),
+    };
     Item::decode(kind, key, &object.to_string())
 }
 
@@ -24,7 +29,13 @@ impl Index {
     }
 
     fn delete(&mut self, kind: KindRef, namespace: &str, name: &str) -> Touched {
-        self.apply(kind, Change::Remove(ObjectKey { namespace: namespace.into(), name: name.into() }))
+        self.apply(
+            kind,
+            Change::Remove(ObjectKey {
+                namespace: namespace.into(),
+                name: name.into(),
+            }),
+        )
     }
 }
 
@@ -55,7 +66,11 @@ fn only_exported_services_are_published() {
     let mut index = index();
     assert!(index.put(&Namespaces, &namespace("demo")).local);
     assert!(!index.put(&Services, &service("echo", 80)).local);
-    assert!(!index.put(&EndpointSlices, &slice("echo-1", "echo", 1)).local);
+    assert!(
+        !index
+            .put(&EndpointSlices, &slice("echo-1", "echo", 1))
+            .local
+    );
     assert!(index.local.objects().services.is_empty());
     assert!(index.put(&ServiceExports, &export("echo", 1)).local);
     let objects = index.local.objects().clone();
@@ -72,10 +87,17 @@ fn only_exported_services_are_published() {
     }
     assert!(!index.delete(&Services, "demo", "other").local);
     let echo = "demo/echo".parse().unwrap();
-    assert!(index.put(&EndpointSlices, &slice("echo-2", "echo", 2)).local);
+    assert!(
+        index
+            .put(&EndpointSlices, &slice("echo-2", "echo", 2))
+            .local
+    );
     let now = index.local.objects();
     let first = |objects: &LocalObjects| Arc::clone(&objects.slices[&echo]["echo-1"]);
-    assert!(Arc::ptr_eq(&first(&objects), &first(now)), "unchanged objects are shared");
+    assert!(
+        Arc::ptr_eq(&first(&objects), &first(now)),
+        "unchanged objects are shared"
+    );
     assert!(Arc::ptr_eq(&objects.services[&echo], &now.services[&echo]));
 }
 
@@ -87,7 +109,13 @@ fn slice_follows_its_service_label() {
     }
     index.put(&EndpointSlices, &slice("s", "a", 1));
     assert!(index.put(&EndpointSlices, &slice("s", "b", 1)).local);
-    let owners: Vec<String> = index.local.objects().slices.keys().map(ToString::to_string).collect();
+    let owners: Vec<String> = index
+        .local
+        .objects()
+        .slices
+        .keys()
+        .map(ToString::to_string)
+        .collect();
     assert_eq!(owners, ["demo/b"]);
     let mut unlabeled = slice("s", "b", 1);
     unlabeled["metadata"]["labels"] = json!({});
@@ -104,7 +132,13 @@ fn export_ends_when_its_deletion_is_requested() {
     let touched = index.put(&ServiceExports, &deleted);
     assert!(touched.local && touched.observed);
     assert!(index.local.objects().exports.is_empty());
-    assert!(index.observed.exports.values().all(|export| export.deleting));
+    assert!(
+        index
+            .observed
+            .exports
+            .values()
+            .all(|export| export.deleting)
+    );
 }
 
 #[test]
@@ -118,9 +152,13 @@ fn objects_of_the_controller_are_observed_and_not_exported() {
     assert!(touched.observed && !touched.local);
     let slice_name = names::derived_slice_name(&"demo/echo".parse().unwrap(), IpFamily::IPv4, 0);
     let mut derived_slice = slice(&slice_name.name, &name.name, 1);
-    derived_slice["metadata"]["labels"]["endpointslice.kubernetes.io/managed-by"] = json!("isthmus.dev");
+    derived_slice["metadata"]["labels"]["endpointslice.kubernetes.io/managed-by"] =
+        json!("isthmus.dev");
     index.put(&EndpointSlices, &derived_slice);
-    assert_eq!((Services.count(&index), index.observed.slices.len()), (1, 1));
+    assert_eq!(
+        (Services.count(&index), index.observed.slices.len()),
+        (1, 1)
+    );
     assert!(index.observed.derived[&name].managed);
     // Without the label it blocks the controller, which must see that.
     derived["metadata"]["labels"] = json!({});
@@ -135,14 +173,25 @@ fn objects_of_the_controller_are_observed_and_not_exported() {
 fn invalid_object_keeps_its_last_version_until_it_is_deleted() {
     let mut index = index();
     index.put(&ServiceExports, &export("echo", 0));
-    let invalid = json!({"metadata": {"namespace": "demo", "name": "echo"}, "spec": {"exportedLabels": 1}});
+    let invalid =
+        json!({"metadata": {"namespace": "demo", "name": "echo"}, "spec": {"exportedLabels": 1}});
     let touched = index.put(&ServiceExports, &invalid);
     assert!(touched.problems && !touched.local);
     let list = Change::Replace(vec![item(&ServiceExports, &invalid)]);
     assert!(!index.apply(&ServiceExports, list).local);
-    assert_eq!((index.local.objects().exports.len(), index.problems.report().len()), (1, 1));
+    assert_eq!(
+        (
+            index.local.objects().exports.len(),
+            index.problems.report().len()
+        ),
+        (1, 1)
+    );
     let touched = index.clear(&ServiceExports);
-    assert!(touched.local && index.local.objects().exports.is_empty() && index.problems.report().is_empty());
+    assert!(
+        touched.local
+            && index.local.objects().exports.is_empty()
+            && index.problems.report().is_empty()
+    );
 }
 
 #[test]
@@ -164,29 +213,60 @@ fn gateway_addresses_depend_on_the_type_of_their_service() {
     pods["endpoints"][0]["nodeName"] = json!("n1");
     let ingress = |of: Value| json!({"loadBalancer": {"ingress": [of]}});
     let cases = [
-        (gateway(json!({"type": "ClusterIP"}), json!({})), vec!["10.0.0.7:15443"], None),
-        (gateway(json!({"type": "NodePort"}), json!({})), vec!["192.0.2.1:30443", "192.0.2.2:30443"], None),
-        (gateway(json!({"type": "NodePort", "ipFamilies": ["IPv6"]}), json!({})), vec![], Some("no node")),
         (
-            gateway(json!({"type": "NodePort", "externalTrafficPolicy": "Local"}), json!({})),
+            gateway(json!({"type": "ClusterIP"}), json!({})),
+            vec!["10.0.0.7:15443"],
+            None,
+        ),
+        (
+            gateway(json!({"type": "NodePort"}), json!({})),
+            vec!["192.0.2.1:30443", "192.0.2.2:30443"],
+            None,
+        ),
+        (
+            gateway(
+                json!({"type": "NodePort", "ipFamilies": ["IPv6"]}),
+                json!({}),
+            ),
+            vec![],
+            Some("no node"),
+        ),
+        (
+            gateway(
+                json!({"type": "NodePort", "externalTrafficPolicy": "Local"}),
+                json!({}),
+            ),
             vec!["192.0.2.1:30443"],
             None,
         ),
         (
-            gateway(json!({"type": "LoadBalancer"}), ingress(json!({"ip": "198.51.100.4"}))),
+            gateway(
+                json!({"type": "LoadBalancer"}),
+                ingress(json!({"ip": "198.51.100.4"})),
+            ),
             vec!["198.51.100.4:443"],
             None,
         ),
         (
-            gateway(json!({"type": "LoadBalancer"}), ingress(json!({"hostname": "lb.example"}))),
+            gateway(
+                json!({"type": "LoadBalancer"}),
+                ingress(json!({"hostname": "lb.example"})),
+            ),
             vec!["lb.example:443"],
             None,
         ),
-        (gateway(json!({"type": "LoadBalancer"}), json!({})), vec![], Some("no address")),
+        (
+            gateway(json!({"type": "LoadBalancer"}), json!({})),
+            vec![],
+            Some("no address"),
+        ),
     ];
     for (service, external, problem) in cases {
         let mut index = index();
-        assert!(index.gateways.current().problem.is_some(), "there is no Service yet");
+        assert!(
+            index.gateways.current().problem.is_some(),
+            "there is no Service yet"
+        );
         for object in [
             node("n1", "192.0.2.1", "True"),
             node("n2", "192.0.2.2", "True"),
@@ -198,8 +278,14 @@ fn gateway_addresses_depend_on_the_type_of_their_service() {
         assert!(index.put(&Services, &service).gateways);
         assert!(!index.put(&Services, &service).gateways);
         let now = index.gateways.current();
-        let found = now.external.iter().map(|gateway| gateway.address.to_string());
-        let named = now.named.iter().map(|gateway| format!("{}:{}", gateway.host, gateway.port));
+        let found = now
+            .external
+            .iter()
+            .map(|gateway| gateway.address.to_string());
+        let named = now
+            .named
+            .iter()
+            .map(|gateway| format!("{}:{}", gateway.host, gateway.port));
         let found: Vec<String> = found.chain(named).collect();
         assert_eq!(found, external, "{service}");
         assert_eq!(now.ready.len(), 1);
@@ -225,7 +311,13 @@ fn node_that_is_excluded_from_load_balancers_is_used_if_it_is_the_only_one() {
     let excluded = json!({"node.kubernetes.io/exclude-from-external-load-balancers": ""});
     index.put(&Nodes, &node("n1", "192.0.2.1", excluded));
     let addresses = |index: &Index| -> Vec<String> {
-        index.gateways.current().external.iter().map(|gateway| gateway.address.to_string()).collect()
+        index
+            .gateways
+            .current()
+            .external
+            .iter()
+            .map(|gateway| gateway.address.to_string())
+            .collect()
     };
     assert_eq!(addresses(&index), ["192.0.2.1:30443"]);
     index.put(&Nodes, &node("n2", "192.0.2.2", json!({})));
@@ -235,7 +327,13 @@ fn node_that_is_excluded_from_load_balancers_is_used_if_it_is_the_only_one() {
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
 fn tested_kinds() -> [KindRef; 5] {
-    [&Namespaces, &Services, &EndpointSlices, &ServiceExports, &TABLE_KINDS[0]]
+    [
+        &Namespaces,
+        &Services,
+        &EndpointSlices,
+        &ServiceExports,
+        &TABLE_KINDS[0],
+    ]
 }
 
 /// One change in a cluster, by the positions of kind and name.
@@ -253,7 +351,9 @@ fn object(kind: usize, name: usize, variant: u8) -> Value {
         1 => service(NAMES[name], variant.into()),
         2 => slice(NAMES[name], NAMES[usize::from(variant) % 3], variant),
         3 => export(NAMES[name], variant),
-        _ => json!({"metadata": {"namespace": "demo", "name": NAMES[name]}, "spec": {"threshold": variant}}),
+        _ => {
+            json!({"metadata": {"namespace": "demo", "name": NAMES[name]}, "spec": {"threshold": variant}})
+        }
     }
 }
 
@@ -274,7 +374,12 @@ struct Cluster([BTreeMap<usize, Value>; 5]);
 
 impl Cluster {
     fn list(&self, kind: usize) -> Change {
-        Change::Replace(self.0[kind].values().map(|object| item(tested_kinds()[kind], object)).collect())
+        Change::Replace(
+            self.0[kind]
+                .values()
+                .map(|object| item(tested_kinds()[kind], object))
+                .collect(),
+        )
     }
 }
 
@@ -315,20 +420,31 @@ proptest! {
 
 #[test]
 fn route_that_leaves_the_mesh_is_removed() {
-    let kind: KindRef = TABLE_KINDS.iter().find(|kind| kind.kind.resource == HttpRoute::RESOURCE).unwrap();
+    let kind: KindRef = TABLE_KINDS
+        .iter()
+        .find(|kind| kind.kind.resource == HttpRoute::RESOURCE)
+        .unwrap();
     let route = |parent: Value, status: Value| json!({"metadata": {"namespace": "demo", "name": "a"}, "spec": {"parentRefs": [parent]}, "status": status});
     let service = || json!({"group": "", "kind": "Service", "name": "echo"});
     let other = || json!({"group": "example.com", "kind": "Bucket", "name": "a"});
-    let written = json!({"parents": [{"parentRef": service(), "controllerName": "isthmus.dev/mesh"}]});
+    let written =
+        json!({"parents": [{"parentRef": service(), "controllerName": "isthmus.dev/mesh"}]});
     let mut index = index();
     let routes = |index: &mut Index| {
-        let mesh = index.mesh.update(&index.local).map(|mesh| mesh.routes.len());
+        let mesh = index
+            .mesh
+            .update(&index.local)
+            .map(|mesh| mesh.routes.len());
         (index.local.objects().http_routes.len(), mesh)
     };
     index.put(kind, &route(service(), json!({})));
     assert_eq!(routes(&mut index), (1, Some(1)));
     index.put(kind, &route(other(), written));
-    assert_eq!(routes(&mut index), (0, Some(1)), "until the writer has removed the status");
+    assert_eq!(
+        routes(&mut index),
+        (0, Some(1)),
+        "until the writer has removed the status"
+    );
     index.put(kind, &route(other(), json!({})));
     assert_eq!(routes(&mut index), (0, Some(0)));
     assert!(index.problems.report().is_empty());
@@ -339,27 +455,50 @@ fn route_that_leaves_the_mesh_is_removed() {
 
 #[test]
 fn error_for_another_controller_is_no_problem() {
-    let kind: KindRef = TABLE_KINDS.iter().find(|kind| kind.kind.resource == HttpRoute::RESOURCE).unwrap();
+    let kind: KindRef = TABLE_KINDS
+        .iter()
+        .find(|kind| kind.kind.resource == HttpRoute::RESOURCE)
+        .unwrap();
     let route = |rule: Value| {
         let spec = json!({"parentRefs": [{"name": "gateway"}], "rules": [rule]});
         json!({"metadata": {"namespace": "demo", "name": "a"}, "spec": spec})
     };
     let mut index = index();
     assert!(index.put(kind, &route(json!({}))).local);
-    assert_eq!(index.put(kind, &route(json!({"sessionPersistence": {}}))), Touched::default());
-    assert_eq!(index.local.objects().http_routes.len(), 1, "the last valid version");
+    assert_eq!(
+        index.put(kind, &route(json!({"sessionPersistence": {}}))),
+        Touched::default()
+    );
+    assert_eq!(
+        index.local.objects().http_routes.len(),
+        1,
+        "the last valid version"
+    );
     let mesh = index.mesh.update(&index.local).unwrap();
     let problem = mesh.routes.values().next().unwrap().problem.as_deref();
-    assert_eq!(problem, Some("spec.rules[0].sessionPersistence: is not supported"));
+    assert_eq!(
+        problem,
+        Some("spec.rules[0].sessionPersistence: is not supported")
+    );
 }
 
 #[test]
 fn unsupported_resource_of_istio_is_a_problem() {
     for name in ["WasmPlugin", "EnvoyFilter"] {
-        let kind: KindRef = TABLE_KINDS.iter().find(|kind| kind.kind.resource.kind == name).unwrap();
+        let kind: KindRef = TABLE_KINDS
+            .iter()
+            .find(|kind| kind.kind.resource.kind == name)
+            .unwrap();
         let spec = json!({"configPatches": [{"applyTo": "BOOTSTRAP"}]});
         let mut index = index();
-        index.put(kind, &json!({"metadata": {"namespace": "demo", "name": "a"}, "spec": spec}));
-        assert!(index.problems.report()[0].message.contains("is not supported"));
+        index.put(
+            kind,
+            &json!({"metadata": {"namespace": "demo", "name": "a"}, "spec": spec}),
+        );
+        assert!(
+            index.problems.report()[0]
+                .message
+                .contains("is not supported")
+        );
     }
 }

@@ -20,25 +20,42 @@ impl WatchedKind for ServiceExports {
         let export = Arc::new(decode::<ServiceExport>(document)?);
         let observed = parse::export(&document.parse_fast::<crd::ServiceExport>()?);
         Ok(Box::new(move |index| {
-            let Some((id, object)) = observed else { return Touched::default() };
+            let Some((id, object)) = observed else {
+                return Touched::default();
+            };
             // An export ends when its deletion is requested, whatever its finalizers wait for.
             let local = if object.deleting {
                 index.local.remove_export(&id)
             } else {
                 index.local.set_export(id.clone(), export)
             };
-            Touched { local, observed: put(&mut index.observed.exports, id, object), ..Touched::default() }
+            Touched {
+                local,
+                observed: put(&mut index.observed.exports, id, object),
+                ..Touched::default()
+            }
         }))
     }
 
     fn remove(&self, key: &ObjectKey, index: &mut Index) -> Touched {
-        let Some(id) = key.service_id() else { return Touched::default() };
+        let Some(id) = key.service_id() else {
+            return Touched::default();
+        };
         let observed = index.observed.exports.remove(&id).is_some();
-        Touched { local: index.local.remove_export(&id), observed, ..Touched::default() }
+        Touched {
+            local: index.local.remove_export(&id),
+            observed,
+            ..Touched::default()
+        }
     }
 
     fn keys(&self, index: &Index) -> BTreeSet<ObjectKey> {
-        let ids = index.local.objects().exports.keys().chain(index.observed.exports.keys());
+        let ids = index
+            .local
+            .objects()
+            .exports
+            .keys()
+            .chain(index.observed.exports.keys());
         ids.map(ObjectKey::from).collect()
     }
 

@@ -17,7 +17,9 @@ impl ServiceImports {
         group: crd::MCS_GROUP,
         versions: &["v1beta1", "v1alpha1"],
         namespaced: true,
-        without_crd: Some("imported services work through DNS and proxies, but have no ServiceImport"),
+        without_crd: Some(
+            "imported services work through DNS and proxies, but have no ServiceImport",
+        ),
     };
 }
 
@@ -40,7 +42,10 @@ impl WatchedKind for ServiceImports {
     }
 
     fn remove(&self, key: &ObjectKey, index: &mut Index) -> Touched {
-        Touched::observed(key.service_id().is_some_and(|id| index.observed.imports.remove(&id).is_some()))
+        Touched::observed(
+            key.service_id()
+                .is_some_and(|id| index.observed.imports.remove(&id).is_some()),
+        )
     }
 
     fn keys(&self, index: &Index) -> BTreeSet<ObjectKey> {

@@ -43,16 +43,25 @@ impl WatchedKind for Namespaces {
         let Manifest { metadata } = document.parse()?;
         // Kubernetes sets the timestamp and the phase `Terminating` together.
         let exists = metadata.deletion_timestamp.is_none();
-        Ok(Box::new(move |index| set(index, &name, exists.then_some(metadata))))
+        Ok(Box::new(move |index| {
+            set(index, &name, exists.then_some(metadata))
+        }))
     }
 
     fn remove(&self, key: &ObjectKey, index: &mut Index) -> Touched {
-        key.name.parse().map_or_else(|_| Touched::default(), |name| set(index, &name, None))
+        key.name
+            .parse()
+            .map_or_else(|_| Touched::default(), |name| set(index, &name, None))
     }
 
     fn keys(&self, index: &Index) -> BTreeSet<ObjectKey> {
         let names = index.local.objects().namespaces.iter();
-        names.map(|name| ObjectKey { namespace: "".into(), name: name.as_str().into() }).collect()
+        names
+            .map(|name| ObjectKey {
+                namespace: "".into(),
+                name: name.as_str().into(),
+            })
+            .collect()
     }
 
     fn count(&self, index: &Index) -> usize {
@@ -63,12 +72,24 @@ impl WatchedKind for Namespaces {
 /// `metadata` is `None` if the namespace does not exist.
 fn set(index: &mut Index, name: &Namespace, metadata: Option<Metadata>) -> Touched {
     let exists = metadata.is_some();
-    let user = metadata.as_ref().and_then(|metadata| ProxyUser::of_namespace(&metadata.annotations));
+    let user = metadata
+        .as_ref()
+        .and_then(|metadata| ProxyUser::of_namespace(&metadata.annotations));
     index.mesh.set_proxy_user(name, user);
-    index.mesh.set_namespace(name, metadata.map(|metadata| metadata.labels));
+    index
+        .mesh
+        .set_namespace(name, metadata.map(|metadata| metadata.labels));
     let set = |namespaces: &mut BTreeSet<Namespace>| {
-        if exists { namespaces.insert(name.clone()) } else { namespaces.remove(name) }
+        if exists {
+            namespaces.insert(name.clone())
+        } else {
+            namespaces.remove(name)
+        }
     };
     let local = set(&mut index.local.tables().namespaces);
-    Touched { local, observed: set(&mut index.observed.namespaces), ..Touched::default() }
+    Touched {
+        local,
+        observed: set(&mut index.observed.namespaces),
+        ..Touched::default()
+    }
 }

@@ -79,12 +79,20 @@ impl WatchedKind for Nodes {
 
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
         let Manifest { metadata, status } = document.parse_fast()?;
-        let ready = status.conditions.iter().any(|c| c.kind == "Ready" && c.status == "True");
-        let internal = status.addresses.iter().filter(|address| address.kind == "InternalIP");
+        let ready = status
+            .conditions
+            .iter()
+            .any(|c| c.kind == "Ready" && c.status == "True");
+        let internal = status
+            .addresses
+            .iter()
+            .filter(|address| address.kind == "InternalIP");
         let node = Node {
             ready: ready && metadata.deletion_timestamp.is_none(),
             excluded: metadata.labels.contains_key(EXCLUDED),
-            addresses: internal.filter_map(|address| address.address.parse().ok()).collect(),
+            addresses: internal
+                .filter_map(|address| address.address.parse().ok())
+                .collect(),
             zone: metadata.labels.get(ZONE).and_then(|zone| zone.parse().ok()),
         };
         let name = document.key().name.clone();
@@ -101,7 +109,12 @@ impl WatchedKind for Nodes {
 
     fn keys(&self, index: &Index) -> BTreeSet<ObjectKey> {
         let names = index.gateways.nodes.keys();
-        names.map(|name| ObjectKey { namespace: "".into(), name: name.clone() }).collect()
+        names
+            .map(|name| ObjectKey {
+                namespace: "".into(),
+                name: name.clone(),
+            })
+            .collect()
     }
 
     fn count(&self, index: &Index) -> usize {

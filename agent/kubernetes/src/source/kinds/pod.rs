@@ -48,17 +48,24 @@ struct Owner {
 impl Metadata {
     /// The Deployment, Rollout, CronJob or other controller of the pod. Its name is part of metrics, so it must outlast ReplicaSets and Jobs.
     fn workload(&self) -> Option<&str> {
-        let Owner { kind, name, .. } = self.owner_references.iter().find(|owner| owner.controller)?;
+        let Owner { kind, name, .. } = self
+            .owner_references
+            .iter()
+            .find(|owner| owner.controller)?;
         let is_generated = |suffix: &str| match kind.as_str() {
             "ReplicaSet" => ["pod-template-hash", "rollouts-pod-template-hash"]
                 .iter()
                 .any(|label| self.labels.get(*label).is_some_and(|hash| hash == suffix)),
             // The scheduled time, in minutes or seconds.
-            "Job" => (8..=10).contains(&suffix.len()) && suffix.bytes().all(|byte| byte.is_ascii_digit()),
+            "Job" => {
+                (8..=10).contains(&suffix.len()) && suffix.bytes().all(|byte| byte.is_ascii_digit())
+            }
             _ => false,
         };
         Some(
-            name.rsplit_once('-').filter(|(_, suffix)| is_generated(suffix)).map_or(name, |(owner, _)| owner),
+            name.rsplit_once('-')
+                .filter(|(_, suffix)| is_generated(suffix))
+                .map_or(name, |(owner, _)| owner),
         )
     }
 }
@@ -108,11 +115,20 @@ impl WatchedKind for Pods {
     }
 
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
-        let Manifest { metadata, spec, status } = document.parse_fast()?;
+        let Manifest {
+            metadata,
+            spec,
+            status,
+        } = document.parse_fast()?;
         // The address of a finished pod can already belong to another one.
-        let has_own_address = !spec.host_network && !matches!(status.phase.as_str(), "Succeeded" | "Failed");
+        let has_own_address =
+            !spec.host_network && !matches!(status.phase.as_str(), "Succeeded" | "Failed");
         let has_sidecar = metadata.labels.contains_key(SIDECAR_LABEL);
-        let own_ips = if has_own_address { status.pod_ips.as_slice() } else { &[] };
+        let own_ips = if has_own_address {
+            status.pod_ips.as_slice()
+        } else {
+            &[]
+        };
         let addresses = own_ips.iter().filter_map(|pod| pod.ip.parse().ok());
         let key = document.key().clone();
         let workload = metadata.workload().unwrap_or(&key.name);
@@ -120,13 +136,16 @@ impl WatchedKind for Pods {
             network: has_own_address.then(|| network::decode(&metadata, &spec, &status).into()),
             workload: WorkloadInfo::new(workload, &key.namespace, &metadata.labels).into(),
             namespace: document.namespace()?,
-            service_account: spec.service_account_name.unwrap_or_else(|| "default".to_owned()),
+            service_account: spec
+                .service_account_name
+                .unwrap_or_else(|| "default".to_owned()),
             addresses: addresses.collect(),
             node: spec.node_name,
-            gateway: metadata
-                .labels
-                .contains_key(GATEWAY_POD_LABEL)
-                .then(|| ProxyConfig::from_annotations(&metadata.annotations).unwrap_or_default().topology),
+            gateway: metadata.labels.contains_key(GATEWAY_POD_LABEL).then(|| {
+                ProxyConfig::from_annotations(&metadata.annotations)
+                    .unwrap_or_default()
+                    .topology
+            }),
             labels: metadata.labels.into(),
             // A pod with an invalid annotation gets no sidecar. It was changed later, without effect.
             inbound_ports: inbound_ports(&metadata.annotations).unwrap_or_else(|_| PortSet::all()),

@@ -39,11 +39,23 @@ impl WatchedKind for ClusterProperties {
     }
 
     fn remove(&self, key: &ObjectKey, index: &mut Index) -> Touched {
-        Touched::observed(index.observed.properties.remove(key.name.as_ref()).is_some())
+        Touched::observed(
+            index
+                .observed
+                .properties
+                .remove(key.name.as_ref())
+                .is_some(),
+        )
     }
 
     fn keys(&self, index: &Index) -> BTreeSet<ObjectKey> {
-        index.observed.properties.keys().cloned().map(ObjectKey::from).collect()
+        index
+            .observed
+            .properties
+            .keys()
+            .cloned()
+            .map(ObjectKey::from)
+            .collect()
     }
 
     fn count(&self, index: &Index) -> usize {

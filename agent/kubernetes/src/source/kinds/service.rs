@@ -46,9 +46,16 @@ impl ServiceItem {
         let is_observed = managed || managed::is_derived_name(&document.key().name);
         let observed = is_observed.then(|| parse::derived(&service)).flatten();
         let spec = service.spec.as_ref();
-        let cluster_ips = spec.and_then(|spec| spec.cluster_ips.as_deref()).unwrap_or_default();
-        let cluster_ips: Vec<IpAddr> = cluster_ips.iter().filter_map(|ip| ip.parse().ok()).collect();
-        let content = observed.as_ref().and_then(|(_, object)| object.content.as_ref());
+        let cluster_ips = spec
+            .and_then(|spec| spec.cluster_ips.as_deref())
+            .unwrap_or_default();
+        let cluster_ips: Vec<IpAddr> = cluster_ips
+            .iter()
+            .filter_map(|ip| ip.parse().ok())
+            .collect();
+        let content = observed
+            .as_ref()
+            .and_then(|(_, object)| object.content.as_ref());
         let derived = content.map(|content| DerivedService {
             import: content.import.name.clone(),
             cluster_ips: cluster_ips.clone(),
@@ -73,7 +80,13 @@ impl WatchedKind for Services {
     }
 
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
-        let ServiceItem { id, exportable, observed, derived, cluster_ips } = ServiceItem::decode(document)?;
+        let ServiceItem {
+            id,
+            exportable,
+            observed,
+            derived,
+            cluster_ips,
+        } = ServiceItem::decode(document)?;
         Ok(Box::new(move |index| {
             let observed = match observed {
                 Some((name, object)) => put(&mut index.observed.derived, name, object),
@@ -86,23 +99,45 @@ impl WatchedKind for Services {
                 Some((service, _)) => index.local.set_service(id, service),
                 None => index.local.remove_service(&id),
             };
-            Touched { local: local || addresses, observed, gateways, problems: false }
+            Touched {
+                local: local || addresses,
+                observed,
+                gateways,
+                problems: false,
+            }
         }))
     }
 
     fn remove(&self, key: &ObjectKey, index: &mut Index) -> Touched {
         let observed = remove_derived(index, key);
-        let Some(id) = key.service_id() else { return Touched::observed(observed) };
+        let Some(id) = key.service_id() else {
+            return Touched::observed(observed);
+        };
         let gateways = index.gateways.set_service(&id, None);
         index.mesh.set_service(&id, None);
         let local = index.local.remove_service(&id) | set_derived(index, &id, None);
-        Touched { local, observed, gateways, problems: false }
+        Touched {
+            local,
+            observed,
+            gateways,
+            problems: false,
+        }
     }
 
     fn keys(&self, index: &Index) -> BTreeSet<ObjectKey> {
         let observed = index.observed.derived.keys().map(managed::object_key);
-        let of_snapshot = index.local.objects().derived_services.keys().map(ObjectKey::from);
-        index.local.service_keys().chain(observed).chain(of_snapshot).collect()
+        let of_snapshot = index
+            .local
+            .objects()
+            .derived_services
+            .keys()
+            .map(ObjectKey::from);
+        index
+            .local
+            .service_keys()
+            .chain(observed)
+            .chain(of_snapshot)
+            .collect()
     }
 
     fn count(&self, index: &Index) -> usize {
@@ -111,7 +146,9 @@ impl WatchedKind for Services {
 }
 
 fn set_derived(index: &mut Index, id: &ServiceId, service: Option<Arc<DerivedService>>) -> bool {
-    index.mesh.set_derived(id, service.as_ref().map(|service| &service.cluster_ips));
+    index
+        .mesh
+        .set_derived(id, service.as_ref().map(|service| &service.cluster_ips));
     let services = &mut index.local.tables().derived_services;
     match service {
         Some(service) => put(services, id.clone(), service),
@@ -124,11 +161,22 @@ fn remove_derived(index: &mut Index, key: &ObjectKey) -> bool {
 }
 
 fn load_balancer(service: &Service) -> LoadBalancer {
-    let status = service.status.as_ref().and_then(|status| status.load_balancer.as_ref());
-    let ingress = status.and_then(|status| status.ingress.as_deref()).unwrap_or_default();
+    let status = service
+        .status
+        .as_ref()
+        .and_then(|status| status.load_balancer.as_ref());
+    let ingress = status
+        .and_then(|status| status.ingress.as_deref())
+        .unwrap_or_default();
     LoadBalancer {
-        ips: ingress.iter().filter_map(|entry| entry.ip.clone()).collect(),
-        hostnames: ingress.iter().filter_map(|entry| entry.hostname.clone()).collect(),
+        ips: ingress
+            .iter()
+            .filter_map(|entry| entry.ip.clone())
+            .collect(),
+        hostnames: ingress
+            .iter()
+            .filter_map(|entry| entry.hostname.clone())
+            .collect(),
     }
 }
 
@@ -137,7 +185,9 @@ fn reduced(service: Service) -> Service {
     let spec = service.spec.map(|spec| ServiceSpec {
         type_: spec.type_,
         cluster_ip: spec.cluster_ip.filter(|ip| ip == "None"),
-        cluster_ips: spec.cluster_ips.filter(|ips| ips.first().is_some_and(|ip| ip == "None")),
+        cluster_ips: spec
+            .cluster_ips
+            .filter(|ips| ips.first().is_some_and(|ip| ip == "None")),
         external_name: spec.external_name,
         external_traffic_policy: spec.external_traffic_policy,
         ports: spec.ports,
@@ -150,6 +200,17 @@ fn reduced(service: Service) -> Service {
         ..ServiceSpec::default()
     });
     let labels = Some(waypoint_labels(&service.metadata)).filter(|labels| !labels.is_empty());
-    let ObjectMeta { namespace, name, .. } = service.metadata;
-    Service { metadata: ObjectMeta { namespace, name, labels, ..ObjectMeta::default() }, spec, status: None }
+    let ObjectMeta {
+        namespace, name, ..
+    } = service.metadata;
+    Service {
+        metadata: ObjectMeta {
+            namespace,
+            name,
+            labels,
+            ..ObjectMeta::default()
+        },
+        spec,
+        status: None,
+    }
 }

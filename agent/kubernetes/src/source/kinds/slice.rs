@@ -107,15 +107,25 @@ struct Metadata {
 
 impl SliceItem {
     pub(super) fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        let Manifest { metadata, address_type, endpoints, ports } = document.parse_fast()?;
+        let Manifest {
+            metadata,
+            address_type,
+            endpoints,
+            ports,
+        } = document.parse_fast()?;
         let mut endpoints = endpoints.unwrap_or_default();
         for endpoint in &mut endpoints {
             endpoint.addresses.shrink_to_fit();
         }
-        let lean =
-            LeanSlice { address_type, ports: ports.unwrap_or_default().into(), endpoints: endpoints.into() };
+        let lean = LeanSlice {
+            address_type,
+            ports: ports.unwrap_or_default().into(),
+            endpoints: endpoints.into(),
+        };
         let labels = metadata.labels.unwrap_or_default();
-        let managed = labels.get(SLICE_MANAGED_BY).is_some_and(|value| value == SLICE_MANAGED_BY_VALUE);
+        let managed = labels
+            .get(SLICE_MANAGED_BY)
+            .is_some_and(|value| value == SLICE_MANAGED_BY_VALUE);
         let observed = if managed || managed::is_derived_slice_name(&document.key().name) {
             // Decoded again, completely: the controller must see fields that it did not write.
             parse::slice(&document.parse_fast::<EndpointSlice>()?)
@@ -123,9 +133,17 @@ impl SliceItem {
             None
         };
         let namespace = document.namespace()?;
-        let service =
-            if managed { None } else { labels.get(SERVICE_NAME_LABEL).and_then(|name| name.parse().ok()) };
-        Ok(Self { exportable: service.map(|name| (ServiceId { namespace, name }, lean)), observed })
+        let service = if managed {
+            None
+        } else {
+            labels
+                .get(SERVICE_NAME_LABEL)
+                .and_then(|name| name.parse().ok())
+        };
+        Ok(Self {
+            exportable: service.map(|name| (ServiceId { namespace, name }, lean)),
+            observed,
+        })
     }
 }
 
@@ -135,7 +153,10 @@ impl WatchedKind for EndpointSlices {
     }
 
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
-        let SliceItem { exportable, observed } = SliceItem::decode(document)?;
+        let SliceItem {
+            exportable,
+            observed,
+        } = SliceItem::decode(document)?;
         let key = document.key().clone();
         Ok(Box::new(move |index| {
             let observed = match observed {
@@ -148,7 +169,12 @@ impl WatchedKind for EndpointSlices {
                 Some((service, lean)) => index.local.set_slice(&key, service, lean.without_nodes()),
                 None => index.local.remove_slice(&key),
             };
-            Touched { local, observed, gateways, problems: false }
+            Touched {
+                local,
+                observed,
+                gateways,
+                problems: false,
+            }
         }))
     }
 
@@ -156,11 +182,20 @@ impl WatchedKind for EndpointSlices {
         let gateways = index.gateways.set_slice(key, None);
         let observed = remove_managed(index, key);
         index.slice_changed(key, None);
-        Touched { local: index.local.remove_slice(key), observed, gateways, problems: false }
+        Touched {
+            local: index.local.remove_slice(key),
+            observed,
+            gateways,
+            problems: false,
+        }
     }
 
     fn keys(&self, index: &Index) -> BTreeSet<ObjectKey> {
-        index.local.slice_keys().chain(index.observed.slices.keys().map(managed::object_key)).collect()
+        index
+            .local
+            .slice_keys()
+            .chain(index.observed.slices.keys().map(managed::object_key))
+            .collect()
     }
 
     fn count(&self, index: &Index) -> usize {
@@ -170,7 +205,8 @@ impl WatchedKind for EndpointSlices {
 
 fn remove_managed(index: &mut Index, key: &ObjectKey) -> bool {
     let slices = &mut index.observed.slices;
-    !slices.is_empty() && managed::object_name(key).is_some_and(|name| slices.remove(&name).is_some())
+    !slices.is_empty()
+        && managed::object_name(key).is_some_and(|name| slices.remove(&name).is_some())
 }
 
 impl LeanSlice {
@@ -184,19 +220,31 @@ impl LeanSlice {
             app_protocol: text(&port.app_protocol),
         });
         let endpoints = self.endpoints.iter().map(|endpoint| Endpoint {
-            addresses: endpoint.addresses.iter().map(|address| address.clone().into_string()).collect(),
+            addresses: endpoint
+                .addresses
+                .iter()
+                .map(|address| address.clone().into_string())
+                .collect(),
             conditions: Some(endpoint.conditions)
                 .filter(|conditions| *conditions != LeanConditions::default())
-                .map(|LeanConditions { ready, serving, terminating }| EndpointConditions {
-                    ready,
-                    serving,
-                    terminating,
-                }),
+                .map(
+                    |LeanConditions {
+                         ready,
+                         serving,
+                         terminating,
+                     }| EndpointConditions {
+                        ready,
+                        serving,
+                        terminating,
+                    },
+                ),
             hints: endpoint.hints.as_deref().cloned(),
             hostname: text(&endpoint.hostname),
             zone: text(&endpoint.zone),
-            target_ref: text(&endpoint.target_ref.uid)
-                .map(|uid| ObjectReference { uid: Some(uid), ..ObjectReference::default() }),
+            target_ref: text(&endpoint.target_ref.uid).map(|uid| ObjectReference {
+                uid: Some(uid),
+                ..ObjectReference::default()
+            }),
             ..Endpoint::default()
         });
         EndpointSlice {
@@ -220,23 +268,39 @@ impl LeanSlice {
             port: port.port,
             app_protocol: text(&port.app_protocol),
         });
-        let endpoints = slice.endpoints.iter().flatten().map(|endpoint| LeanEndpoint {
-            addresses: endpoint.addresses.iter().map(|address| address.as_str().into()).collect(),
-            conditions: endpoint
-                .conditions
-                .clone()
-                .map(|EndpointConditions { ready, serving, terminating }| LeanConditions {
-                    ready,
-                    serving,
-                    terminating,
-                })
-                .unwrap_or_default(),
-            hints: endpoint.hints.clone().map(Box::new),
-            hostname: text(&endpoint.hostname),
-            zone: text(&endpoint.zone),
-            target_ref: LeanReference { uid: endpoint.target_ref.as_ref().and_then(|pod| text(&pod.uid)) },
-            node_name: None,
-        });
+        let endpoints = slice
+            .endpoints
+            .iter()
+            .flatten()
+            .map(|endpoint| LeanEndpoint {
+                addresses: endpoint
+                    .addresses
+                    .iter()
+                    .map(|address| address.as_str().into())
+                    .collect(),
+                conditions: endpoint
+                    .conditions
+                    .clone()
+                    .map(
+                        |EndpointConditions {
+                             ready,
+                             serving,
+                             terminating,
+                         }| LeanConditions {
+                            ready,
+                            serving,
+                            terminating,
+                        },
+                    )
+                    .unwrap_or_default(),
+                hints: endpoint.hints.clone().map(Box::new),
+                hostname: text(&endpoint.hostname),
+                zone: text(&endpoint.zone),
+                target_ref: LeanReference {
+                    uid: endpoint.target_ref.as_ref().and_then(|pod| text(&pod.uid)),
+                },
+                node_name: None,
+            });
         Self {
             address_type: slice.address_type.as_str().into(),
             ports: ports.collect(),

@@ -15,7 +15,9 @@ impl WatchedKind for TableKind {
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
         let object = (self.kind.decode)(document)?;
         let key = document.key().clone();
-        Ok(Box::new(move |index| Touched::local(object.store(&key, index.local.tables()))))
+        Ok(Box::new(move |index| {
+            Touched::local(object.store(&key, index.local.tables()))
+        }))
     }
 
     fn remove(&self, key: &ObjectKey, index: &mut Index) -> Touched {

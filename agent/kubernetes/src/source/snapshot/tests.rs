@@ -5,7 +5,9 @@ use super::*;
 fn objects() -> LocalObjects {
     let mut objects = LocalObjects::default();
     objects.namespaces.insert("demo".parse().unwrap());
-    objects.exports.insert("demo/echo".parse().unwrap(), Arc::default());
+    objects
+        .exports
+        .insert("demo/echo".parse().unwrap(), Arc::default());
     objects
 }
 
@@ -24,7 +26,10 @@ fn damaged_snapshot_is_rejected() {
     let path = directory.path().join("snapshot");
     write(&path, &objects()).unwrap();
     let complete = std::fs::read(&path).unwrap();
-    let newer = String::from_utf8(complete.clone()).unwrap().replacen("\"version\":1", "\"version\":2", 1);
+    let newer =
+        String::from_utf8(complete.clone())
+            .unwrap()
+            .replacen("\"version\":1", "\"version\":2", 1);
     let cases: [(&[u8], &str); 5] = [
         (&complete[..complete.len() - 1], "damaged"),
         (b"", "damaged"),
@@ -46,7 +51,10 @@ async fn last_change_before_the_drain_is_written() {
     let (live, states) = watch::channel(None);
     let (trigger, watcher) = federation_kit::drain::channel();
     let keeping = tokio::spawn(keep(path.clone(), states, watcher));
-    let state = SourceState { objects: objects(), ..SourceState::default() };
+    let state = SourceState {
+        objects: objects(),
+        ..SourceState::default()
+    };
     live.send_replace(Some(Arc::new(state)));
     trigger.drain(Duration::from_secs(60)).await;
     keeping.await.unwrap();
@@ -62,8 +70,13 @@ async fn each_change_is_written_within_a_second() {
     let (_trigger, watcher) = federation_kit::drain::channel();
     let mut keeping = std::pin::pin!(keep(path.clone(), states, watcher));
     for (objects, millis) in [(LocalObjects::default(), 10), (objects(), 1_000)] {
-        live.send_replace(Some(Arc::new(SourceState { objects: objects.clone(), ..SourceState::default() })));
-        tokio::time::timeout(Duration::from_millis(millis), &mut keeping).await.unwrap_err();
+        live.send_replace(Some(Arc::new(SourceState {
+            objects: objects.clone(),
+            ..SourceState::default()
+        })));
+        tokio::time::timeout(Duration::from_millis(millis), &mut keeping)
+            .await
+            .unwrap_err();
         assert_eq!(read(&path).unwrap().unwrap().objects, objects);
     }
 }

@@ -73,24 +73,40 @@ impl Event {
         match line.kind {
             "ADDED" | "MODIFIED" => {
                 let (key, version) = versioned(json)?;
-                Ok(Self::Changed { change: Change::Set(Item::decode(kind, key, json)), version })
+                Ok(Self::Changed {
+                    change: Change::Set(Item::decode(kind, key, json)),
+                    version,
+                })
             }
             "DELETED" => {
                 let (key, version) = versioned(json)?;
-                Ok(Self::Changed { change: Change::Remove(key), version })
+                Ok(Self::Changed {
+                    change: Change::Remove(key),
+                    version,
+                })
             }
             "BOOKMARK" => {
-                let Bookmark { metadata } =
-                    serde_json::from_str(json).map_err(|error| Failure::invalid(error.to_string()))?;
-                let list_ends = metadata.annotations.get(LIST_ENDS).is_some_and(|value| value == "true");
+                let Bookmark { metadata } = serde_json::from_str(json)
+                    .map_err(|error| Failure::invalid(error.to_string()))?;
+                let list_ends = metadata
+                    .annotations
+                    .get(LIST_ENDS)
+                    .is_some_and(|value| value == "true");
                 if metadata.resource_version.is_empty() {
                     return Err(Failure::invalid("a bookmark without resourceVersion"));
                 }
-                Ok(Self::Bookmark { version: metadata.resource_version, list_ends })
+                Ok(Self::Bookmark {
+                    version: metadata.resource_version,
+                    list_ends,
+                })
             }
             "ERROR" => {
                 let status = ErrorStatus::parse(json.as_bytes());
-                Err(Failure::from_status(status.code, &status.message, status.retry_after()))
+                Err(Failure::from_status(
+                    status.code,
+                    &status.message,
+                    status.retry_after(),
+                ))
             }
             other => Err(Failure::invalid(format!("an event of type {other:?}"))),
         }
@@ -100,7 +116,10 @@ impl Event {
 /// The key and the `resourceVersion` of an object; `None` if it has no name.
 pub(in crate::source) fn identify(json: &str) -> Option<(ObjectKey, String)> {
     let Identified { metadata } = serde_json::from_str(json).ok()?;
-    let key = ObjectKey { namespace: metadata.namespace, name: metadata.name };
+    let key = ObjectKey {
+        namespace: metadata.namespace,
+        name: metadata.name,
+    };
     (!key.name.is_empty()).then_some((key, metadata.resource_version))
 }
 

@@ -12,12 +12,18 @@ pub(crate) enum Failure {
     /// The server does not support streaming lists.
     NoStreaming,
     /// Another error, with the delay that the server requests.
-    Error { error: ApiServerError, retry_after: Option<Duration> },
+    Error {
+        error: ApiServerError,
+        retry_after: Option<Duration>,
+    },
 }
 
 impl From<ApiServerError> for Failure {
     fn from(error: ApiServerError) -> Self {
-        Self::Error { error, retry_after: None }
+        Self::Error {
+            error,
+            retry_after: None,
+        }
     }
 }
 
@@ -28,12 +34,18 @@ impl Failure {
             410 => Self::Expired,
             // The server is behind the version, for example after etcd was restored from a backup.
             504 if message.contains("Too large resource version") => Self::Expired,
-            _ => Self::Error { error: ApiServerError::from_status(code, message), retry_after },
+            _ => Self::Error {
+                error: ApiServerError::from_status(code, message),
+                retry_after,
+            },
         }
     }
 
     /// A response that is not one of the Kubernetes API.
     pub(super) fn invalid(detail: impl Into<String>) -> Self {
-        ApiServerError::InvalidResponse { detail: detail.into() }.into()
+        ApiServerError::InvalidResponse {
+            detail: detail.into(),
+        }
+        .into()
     }
 }

@@ -22,7 +22,8 @@ pub(super) const WATCH_IDLE: Duration = Duration::from_secs(150);
 /// together.
 pub(super) const WATCH_SECONDS: u32 = 300;
 /// First and longest delay between attempts.
-pub(super) const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
+pub(super) const BACKOFF: (Duration, Duration) =
+    (Duration::from_millis(100), Duration::from_secs(10));
 /// After an attempt of this duration the backoff starts again.
 pub(super) const WORKED: Duration = Duration::from_secs(1);
 /// Delay between attempts while the agent has no permission.

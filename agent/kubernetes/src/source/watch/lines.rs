@@ -19,7 +19,11 @@ pub(super) struct Lines {
 
 impl Lines {
     pub(super) fn new(body: Body) -> Self {
-        Self { body, buffer: BytesMut::new(), searched: 0 }
+        Self {
+            body,
+            buffer: BytesMut::new(),
+            searched: 0,
+        }
     }
 
     /// The next line without its end; `None` at the end of the body. An incomplete last line is dropped.
@@ -47,7 +51,11 @@ impl Lines {
     }
 
     fn take_line(&mut self) -> Option<Bytes> {
-        let found = self.buffer.iter().skip(self.searched).position(|byte| *byte == b'\n');
+        let found = self
+            .buffer
+            .iter()
+            .skip(self.searched)
+            .position(|byte| *byte == b'\n');
         let Some(position) = found else {
             self.searched = self.buffer.len();
             return None;
@@ -60,7 +68,10 @@ impl Lines {
 }
 
 /// The next part of a body.
-pub(super) async fn frame(body: &mut Body, idle: Duration) -> Result<Option<Bytes>, ApiServerError> {
+pub(super) async fn frame(
+    body: &mut Body,
+    idle: Duration,
+) -> Result<Option<Bytes>, ApiServerError> {
     loop {
         let next = tokio::time::timeout(idle, body.frame()).await;
         let next = next.map_err(|_| ApiServerError::Unreachable {
@@ -107,9 +118,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn lines_are_joined_from_parts_and_stalled_stream_times_out() {
         let mut lines = stalled_after(&[b"one", b"\n\ntw", b"o\nhalf"]).await;
-        assert_eq!(lines.next(WATCH_IDLE).await, Ok(Some(Bytes::from_static(b"one"))));
-        assert_eq!(lines.next(WATCH_IDLE).await, Ok(Some(Bytes::from_static(b"two"))));
-        let stalled = ApiServerError::Unreachable { detail: "no data for 150 s".to_owned() };
+        assert_eq!(
+            lines.next(WATCH_IDLE).await,
+            Ok(Some(Bytes::from_static(b"one")))
+        );
+        assert_eq!(
+            lines.next(WATCH_IDLE).await,
+            Ok(Some(Bytes::from_static(b"two")))
+        );
+        let stalled = ApiServerError::Unreachable {
+            detail: "no data for 150 s".to_owned(),
+        };
         assert_eq!(lines.next(WATCH_IDLE).await, Err(stalled));
     }
 

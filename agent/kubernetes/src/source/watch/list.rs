@@ -38,7 +38,11 @@ struct PageMetadata {
 /// # Errors
 /// When any page fails. [`Failure::Expired`] when the version of the first page expires before the last is read.
 pub(super) async fn list(client: &Client, kind: KindRef, path: &str) -> Result<Listed, Failure> {
-    let shape = if kind.metadata_only() { Shape::MetadataList } else { Shape::Complete };
+    let shape = if kind.metadata_only() {
+        Shape::MetadataList
+    } else {
+        Shape::Complete
+    };
     let mut items = Vec::new();
     let mut token = String::new();
     loop {
@@ -49,11 +53,12 @@ pub(super) async fn list(client: &Client, kind: KindRef, path: &str) -> Result<L
         }
         let response = open(client, &url, shape).await?;
         let body = collect(response.into_body(), MAX_BODY).await?;
-        let page: Page<'_> =
-            serde_json::from_slice(&body).map_err(|error| Failure::invalid(format!("a list: {error}")))?;
+        let page: Page<'_> = serde_json::from_slice(&body)
+            .map_err(|error| Failure::invalid(format!("a list: {error}")))?;
         for object in page.items.unwrap_or_default() {
             let json = object.get();
-            let (key, _) = identify(json).ok_or_else(|| Failure::invalid("an object without a name"))?;
+            let (key, _) =
+                identify(json).ok_or_else(|| Failure::invalid("an object without a name"))?;
             items.push(Item::decode(kind, key, json));
         }
         if items.len() > MAX_OBJECTS {
@@ -78,7 +83,9 @@ pub(super) fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {
         match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => escaped.push(byte.into()),
+            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
+                escaped.push(byte.into())
+            }
             other => escaped.push_str(&format!("%{other:02X}")),
         }
     }

@@ -29,7 +29,11 @@ pub(super) enum Shape {
 ///
 /// # Errors
 /// When there is no response, or its status is not 200.
-pub(super) async fn open(client: &Client, url: &str, shape: Shape) -> Result<Response<Body>, Failure> {
+pub(super) async fn open(
+    client: &Client,
+    url: &str,
+    shape: Shape,
+) -> Result<Response<Body>, Failure> {
     let accept = match shape {
         Shape::Complete => JSON,
         Shape::MetadataList => METADATA_LIST,
@@ -49,9 +53,21 @@ pub(super) async fn open(client: &Client, url: &str, shape: Shape) -> Result<Res
     let code = response.status().as_u16();
     let retry_after = retry_after_header(response.headers());
     // Without a readable body the status alone is reported.
-    let status = ErrorStatus::parse(&collect(response.into_body(), 64 * 1024).await.unwrap_or_default());
-    let message = if status.message.is_empty() { "no reason given" } else { &status.message };
-    Err(Failure::from_status(code, message, retry_after.or_else(|| status.retry_after())))
+    let status = ErrorStatus::parse(
+        &collect(response.into_body(), 64 * 1024)
+            .await
+            .unwrap_or_default(),
+    );
+    let message = if status.message.is_empty() {
+        "no reason given"
+    } else {
+        &status.message
+    };
+    Err(Failure::from_status(
+        code,
+        message,
+        retry_after.or_else(|| status.retry_after()),
+    ))
 }
 
 /// Requests a document.
@@ -59,10 +75,12 @@ pub(super) async fn open(client: &Client, url: &str, shape: Shape) -> Result<Res
 /// # Errors
 /// As [`open`], and when the document is too large or incomplete.
 pub(in crate::source) async fn get(client: &Client, url: &str) -> Result<Bytes, ApiServerError> {
-    let response = open(client, url, Shape::Complete).await.map_err(|failure| match failure {
-        Failure::Error { error, .. } => error,
-        Failure::Expired | Failure::NoStreaming => ApiServerError::from_status(410, "gone"),
-    })?;
+    let response = open(client, url, Shape::Complete)
+        .await
+        .map_err(|failure| match failure {
+            Failure::Error { error, .. } => error,
+            Failure::Expired | Failure::NoStreaming => ApiServerError::from_status(410, "gone"),
+        })?;
     collect(response.into_body(), MAX_BODY).await
 }
 
@@ -71,7 +89,9 @@ pub(super) async fn collect(mut body: Body, max: usize) -> Result<Bytes, ApiServ
     let mut bytes = BytesMut::new();
     while let Some(data) = frame(&mut body, LIST_IDLE).await? {
         if bytes.len().saturating_add(data.len()) > max {
-            return Err(ApiServerError::InvalidResponse { detail: format!("more than {max} bytes") });
+            return Err(ApiServerError::InvalidResponse {
+                detail: format!("more than {max} bytes"),
+            });
         }
         bytes.extend_from_slice(&data);
     }

@@ -163,7 +163,11 @@ impl Watcher {
         if let Some(version) = position.version.clone() {
             return self.resume(path, &version, position).await;
         }
-        let reason = if position.listed { ListReason::Expired } else { ListReason::First };
+        let reason = if position.listed {
+            ListReason::Expired
+        } else {
+            ListReason::First
+        };
         self.send(Message::Listing(self.kind, reason)).await?;
         if self.streaming {
             return self.stream(path, position).await;
@@ -184,7 +188,11 @@ impl Watcher {
         let response = match open(&self.client, &url, self.shape()).await {
             // The feature gate WatchList is off.
             Err(Failure::Error {
-                error: ApiServerError::UnexpectedStatus { code: 400 | 422, .. }, ..
+                error:
+                    ApiServerError::UnexpectedStatus {
+                        code: 400 | 422, ..
+                    },
+                ..
             }) => {
                 return Err(Failure::NoStreaming.into());
             }
@@ -202,17 +210,26 @@ impl Watcher {
             };
             let event = match Event::parse(self.kind, &line) {
                 // The server's etcd is too old for streaming lists.
-                Err(Failure::Error { error: ApiServerError::UnexpectedStatus { code: 500, .. }, .. }) => {
-                    Err(Failure::NoStreaming)
-                }
+                Err(Failure::Error {
+                    error: ApiServerError::UnexpectedStatus { code: 500, .. },
+                    ..
+                }) => Err(Failure::NoStreaming),
                 event => event,
             };
             match event? {
-                Event::Changed { change: Change::Set(item), .. } => items.push(item),
+                Event::Changed {
+                    change: Change::Set(item),
+                    ..
+                } => items.push(item),
                 // KEP-3157 excludes deletions during the list. A list in pages is safe.
                 Event::Changed { .. } => return Err(Failure::NoStreaming.into()),
-                Event::Bookmark { list_ends: false, .. } => {}
-                Event::Bookmark { version, list_ends: true } => {
+                Event::Bookmark {
+                    list_ends: false, ..
+                } => {}
+                Event::Bookmark {
+                    version,
+                    list_ends: true,
+                } => {
                     self.listed(Listed { items, version }, position).await?;
                     return self.follow(lines, position).await;
                 }
@@ -232,7 +249,8 @@ impl Watcher {
         );
         let response = open(&self.client, &url, self.shape()).await?;
         self.send(Message::Watching(self.kind)).await?;
-        self.follow(Lines::new(response.into_body()), position).await
+        self.follow(Lines::new(response.into_body()), position)
+            .await
     }
 
     /// Sends every event of a watch. The position moves after each, so that none is sent twice.
@@ -246,7 +264,12 @@ impl Watcher {
                 }
                 Event::Changed { change, version } => {
                     let kind = self.kind;
-                    let message = Message::Changed { kind, change, version: version.clone(), received_at };
+                    let message = Message::Changed {
+                        kind,
+                        change,
+                        version: version.clone(),
+                        received_at,
+                    };
                     self.send(message).await?;
                     position.version = Some(version);
                     position.changed = true;
@@ -256,10 +279,20 @@ impl Watcher {
         Ok(())
     }
 
-    async fn listed(&self, Listed { items, version }: Listed, position: &mut Position) -> Result<(), Closed> {
+    async fn listed(
+        &self,
+        Listed { items, version }: Listed,
+        position: &mut Position,
+    ) -> Result<(), Closed> {
         let (kind, change) = (self.kind, Change::Replace(items));
         let received_at = Instant::now();
-        self.send(Message::Changed { kind, change, version: version.clone(), received_at }).await?;
+        self.send(Message::Changed {
+            kind,
+            change,
+            version: version.clone(),
+            received_at,
+        })
+        .await?;
         position.version = Some(version);
         position.listed = true;
         self.send(Message::Watching(kind)).await
@@ -270,12 +303,18 @@ impl Watcher {
     }
 
     fn shape(&self) -> Shape {
-        if self.kind.metadata_only() { Shape::Metadata } else { Shape::Complete }
+        if self.kind.metadata_only() {
+            Shape::Metadata
+        } else {
+            Shape::Complete
+        }
     }
 }
 
 /// The duration of a watch to request.
 fn watch_seconds() -> u32 {
-    let more = Backoff::new(Duration::from_secs(WATCH_SECONDS.into()), Duration::ZERO).next_delay().as_secs();
+    let more = Backoff::new(Duration::from_secs(WATCH_SECONDS.into()), Duration::ZERO)
+        .next_delay()
+        .as_secs();
     WATCH_SECONDS.saturating_add(u32::try_from(more).unwrap_or_default())
 }

@@ -32,7 +32,9 @@ pub(super) fn object_path(collection: &str, namespace: &str, name: &str) -> Stri
 /// The inverse of [`object_path`].
 pub(super) fn split_path(path: &str) -> (String, &str, &str) {
     let (rest, name) = path.rsplit_once('/').unwrap();
-    let Some((group, rest)) = rest.split_once("/namespaces/") else { return (rest.to_owned(), "", name) };
+    let Some((group, rest)) = rest.split_once("/namespaces/") else {
+        return (rest.to_owned(), "", name);
+    };
     let (namespace, resource) = rest.split_once('/').unwrap();
     (format!("{group}/{resource}"), namespace, name)
 }
@@ -58,10 +60,14 @@ impl Store {
     }
 
     pub(super) fn serve(&mut self, call: &Call) -> (u16, Value) {
-        let (path, status) = (call.path.trim_end_matches("/status"), call.path.ends_with("/status"));
+        let (path, status) = (
+            call.path.trim_end_matches("/status"),
+            call.path.ends_with("/status"),
+        );
         let (live, mut body) = (self.get(path), call.json());
         let code = if live.is_some() { 200 } else { 201 };
-        let has = |field: &str, value: &Value| live.is_some_and(|live| live["metadata"][field] == *value);
+        let has =
+            |field: &str, value: &Value| live.is_some_and(|live| live["metadata"][field] == *value);
         match call.method {
             Method::POST => return self.post(path, body),
             Method::PATCH if call.parameter("force") == Some("true") => {
@@ -94,11 +100,21 @@ impl Store {
 
     fn post(&mut self, path: &str, value: Value) -> (u16, Value) {
         if path.ends_with("/tokenreviews") {
-            let good = value["spec"]["token"].as_str().is_some_and(|token| !token.contains("bad"));
-            let user = value["spec"]["token"].as_str().unwrap_or_default().contains("user");
-            let name = if user { "jane" } else { "system:serviceaccount:mesh:gateway" };
+            let good = value["spec"]["token"]
+                .as_str()
+                .is_some_and(|token| !token.contains("bad"));
+            let user = value["spec"]["token"]
+                .as_str()
+                .unwrap_or_default()
+                .contains("user");
+            let name = if user {
+                "jane"
+            } else {
+                "system:serviceaccount:mesh:gateway"
+            };
             let audiences = json!(["isthmus-agent"]);
-            let status = json!({"authenticated": good, "user": {"username": name}, "audiences": audiences});
+            let status =
+                json!({"authenticated": good, "user": {"username": name}, "audiences": audiences});
             return (201, json!({"status": status}));
         }
         let path = format!("{path}/{}", value["metadata"]["name"].as_str().unwrap());
@@ -126,11 +142,17 @@ fn merge(live: &mut Value, patch: &Value) {
 }
 
 fn conflict(field: &str) -> (u16, Value) {
-    (409, json!({"reason": "Conflict", "message": format!("the {field} is different")}))
+    (
+        409,
+        json!({"reason": "Conflict", "message": format!("the {field} is different")}),
+    )
 }
 
 fn not_found(path: &str) -> (u16, Value) {
     let name = path.rsplit('/').next().unwrap_or_default();
     let message = format!("{name:?} not found");
-    (404, json!({"reason": "NotFound", "message": message, "details": {"name": name, "kind": "x"}}))
+    (
+        404,
+        json!({"reason": "NotFound", "message": message, "details": {"name": name, "kind": "x"}}),
+    )
 }

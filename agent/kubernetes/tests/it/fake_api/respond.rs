@@ -21,7 +21,9 @@ pub(crate) struct Call {
 
 impl Call {
     pub(super) fn parameter(&self, name: &str) -> Option<&str> {
-        self.query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+        self.query
+            .split('&')
+            .find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
     }
 
     pub(crate) fn json(&self) -> Value {
@@ -54,13 +56,27 @@ impl FakeApi {
     /// Records a request, and takes the first fault that matches it.
     pub(crate) async fn receive(&self, request: Request<Body>) -> (Call, Option<Fault>) {
         let (parts, body) = request.into_parts();
-        let body = to_bytes(body, usize::MAX).await.unwrap_or_default().to_vec();
-        let (path, query) = (parts.uri.path().to_owned(), parts.uri.query().unwrap_or_default().to_owned());
-        let call = Call { method: parts.method, path, query, body, at: tokio::time::Instant::now() };
+        let body = to_bytes(body, usize::MAX)
+            .await
+            .unwrap_or_default()
+            .to_vec();
+        let (path, query) = (
+            parts.uri.path().to_owned(),
+            parts.uri.query().unwrap_or_default().to_owned(),
+        );
+        let call = Call {
+            method: parts.method,
+            path,
+            query,
+            body,
+            at: tokio::time::Instant::now(),
+        };
         let mut shared = self.lock();
         shared.calls.push(call.clone());
-        let injected =
-            shared.faults.iter_mut().find(|(path, times, _)| *times > 0 && call.path.contains(path));
+        let injected = shared
+            .faults
+            .iter_mut()
+            .find(|(path, times, _)| *times > 0 && call.path.contains(path));
         let fault = injected.map(|(_, times, fault)| {
             *times -= 1;
             fault.clone()
@@ -87,9 +103,15 @@ const NETWORK_POLICIES: &str = "/apis/networking.k8s.io/v1/networkpolicies";
 
 fn serve(api: &FakeApi, call: &Call) -> Response<Body> {
     let (mut shared, path) = (api.lock(), call.path.as_str());
-    if let Some(group) = path.strip_prefix("/apis/").filter(|rest| rest.matches('/').count() == 1) {
+    if let Some(group) = path
+        .strip_prefix("/apis/")
+        .filter(|rest| rest.matches('/').count() == 1)
+    {
         let prefix = format!("/apis/{group}/");
-        let names = shared.served.iter().filter_map(|served| served.strip_prefix(&prefix));
+        let names = shared
+            .served
+            .iter()
+            .filter_map(|served| served.strip_prefix(&prefix));
         let resources: Vec<Value> = names.map(|name| json!({"name": name})).collect();
         if resources.is_empty() {
             return status(404);
@@ -104,7 +126,11 @@ fn serve(api: &FakeApi, call: &Call) -> Response<Body> {
         let (code, body) = shared.store.serve(call);
         return response(code, body.to_string(), None);
     }
-    let all = shared.store.objects.iter().filter(|(key, _)| split_path(key).0 == path);
+    let all = shared
+        .store
+        .objects
+        .iter()
+        .filter(|(key, _)| split_path(key).0 == path);
     let all: Vec<&Value> = all.map(|(_, object)| object).collect();
     let latest = shared.store.events.len();
     if call.parameter("watch").is_none() {
@@ -112,13 +138,20 @@ fn serve(api: &FakeApi, call: &Call) -> Response<Body> {
             .parameter("continue")
             .filter(|token| !token.is_empty())
             .map_or(0, |token| token.parse().unwrap());
-        let limit =
-            call.parameter("limit").map_or(usize::MAX, |limit| limit.parse().unwrap()).min(shared.page);
+        let limit = call
+            .parameter("limit")
+            .map_or(usize::MAX, |limit| limit.parse().unwrap())
+            .min(shared.page);
         let more = all.len() > from.saturating_add(limit);
-        let token = if more { (from + limit).to_string() } else { String::new() };
+        let token = if more {
+            (from + limit).to_string()
+        } else {
+            String::new()
+        };
         let items: Vec<&Value> = all.into_iter().skip(from).take(limit).collect();
         let version = latest.to_string();
-        let list = json!({"metadata": {"resourceVersion": version, "continue": token}, "items": items});
+        let list =
+            json!({"metadata": {"resourceVersion": version, "continue": token}, "items": items});
         return Response::new(Body::from(list.to_string()));
     }
     let initial = call.parameter("sendInitialEvents").is_some();
@@ -133,7 +166,9 @@ fn serve(api: &FakeApi, call: &Call) -> Response<Body> {
         lines.push(line("BOOKMARK", &end));
         latest
     } else {
-        let version = call.parameter("resourceVersion").map_or(0, |version| version.parse().unwrap());
+        let version = call
+            .parameter("resourceVersion")
+            .map_or(0, |version| version.parse().unwrap());
         if version < shared.oldest {
             return status(410);
         }
@@ -146,23 +181,29 @@ fn serve(api: &FakeApi, call: &Call) -> Response<Body> {
 fn watch(api: FakeApi, path: String, first: Vec<String>, version: usize) -> Response<Body> {
     let changes = api.changed.subscribe();
     let cut = *changes.borrow();
-    let lines = stream::unfold((api, path, first, version, changes), move |state| async move {
-        let (api, path, mut lines, mut version, mut changes) = state;
-        while lines.is_empty() {
-            if *changes.borrow_and_update() != cut {
-                return None;
+    let lines = stream::unfold(
+        (api, path, first, version, changes),
+        move |state| async move {
+            let (api, path, mut lines, mut version, mut changes) = state;
+            while lines.is_empty() {
+                if *changes.borrow_and_update() != cut {
+                    return None;
+                }
+                for (key, event, object) in api.lock().store.events.iter().skip(version) {
+                    version += 1;
+                    lines.extend((split_path(key).0 == path).then(|| line(event, object)));
+                }
+                if lines.is_empty() {
+                    changes.changed().await.ok()?;
+                }
             }
-            for (key, event, object) in api.lock().store.events.iter().skip(version) {
-                version += 1;
-                lines.extend((split_path(key).0 == path).then(|| line(event, object)));
-            }
-            if lines.is_empty() {
-                changes.changed().await.ok()?;
-            }
-        }
-        let text = lines.concat();
-        Some((Ok::<_, std::io::Error>(Bytes::from(text)), (api, path, Vec::new(), version, changes)))
-    });
+            let text = lines.concat();
+            Some((
+                Ok::<_, std::io::Error>(Bytes::from(text)),
+                (api, path, Vec::new(), version, changes),
+            ))
+        },
+    );
     Response::new(Body::from_stream(lines))
 }
 

@@ -29,21 +29,30 @@ struct SocketAddress {
 
 pub(super) fn read(value: Value) -> Result<Cluster, String> {
     let fields: Fields = parse(value).map_err(|error| format!("{error}; {INSTEAD}"))?;
-    let at = |path: &str| fields.load_assignment.pointer(&format!("/endpoints/{path}"));
-    let address =
-        at("0/lb_endpoints/0/endpoint/address/socket_address").and_then(|it| parse(it.clone()).ok());
+    let at = |path: &str| {
+        fields
+            .load_assignment
+            .pointer(&format!("/endpoints/{path}"))
+    };
+    let address = at("0/lb_endpoints/0/endpoint/address/socket_address")
+        .and_then(|it| parse(it.clone()).ok());
     match (address, at("1"), at("0/lb_endpoints/1")) {
-        (Some(SocketAddress { address: Line(host), port_value: Port(port) }), None, None)
-            if !host.is_empty() && !fields.name.is_empty() =>
-        {
-            Ok(Cluster {
-                name: fields.name,
-                host,
-                port,
-                is_http2: fields.http2_protocol_options.is_some(),
-                connect_timeout: fields.connect_timeout.map(|PositiveTime(time)| time),
-            })
-        }
-        _ => Err(format!("is supported only with a name and one endpoint; {INSTEAD}")),
+        (
+            Some(SocketAddress {
+                address: Line(host),
+                port_value: Port(port),
+            }),
+            None,
+            None,
+        ) if !host.is_empty() && !fields.name.is_empty() => Ok(Cluster {
+            name: fields.name,
+            host,
+            port,
+            is_http2: fields.http2_protocol_options.is_some(),
+            connect_timeout: fields.connect_timeout.map(|PositiveTime(time)| time),
+        }),
+        _ => Err(format!(
+            "is supported only with a name and one endpoint; {INSTEAD}"
+        )),
     }
 }

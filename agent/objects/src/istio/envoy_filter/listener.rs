@@ -54,16 +54,22 @@ pub(super) fn read(value: Value, context: PatchContext) -> Result<Operation, Str
     };
     if settings.filters_timeout.is_some() && context != PatchContext::Gateway {
         return Err(
-            "listener_filters_timeout is not supported for sidecars: set the context GATEWAY".to_owned()
+            "listener_filters_timeout is not supported for sidecars: set the context GATEWAY"
+                .to_owned(),
         );
     }
-    let mut filters = fields.listener_filters.into_iter().map(filter).collect::<Result<Vec<_>, _>>()?;
+    let mut filters = fields
+        .listener_filters
+        .into_iter()
+        .map(filter)
+        .collect::<Result<Vec<_>, _>>()?;
     // Each listener that needs a TLS inspector has one.
     filters.retain(|filter| !filter.type_url.ends_with(".TlsInspector"));
     match filters.pop() {
-        Some(_) if !filters.is_empty() => {
-            Err("is not supported: a merge into a listener can only add one of listener_filters".to_owned())
-        }
+        Some(_) if !filters.is_empty() => Err(
+            "is not supported: a merge into a listener can only add one of listener_filters"
+                .to_owned(),
+        ),
         Some(filter) if settings == ListenerSettings::default() => {
             Ok(Operation::InsertListenerFilter(Position::First, filter))
         }
@@ -73,8 +79,17 @@ pub(super) fn read(value: Value, context: PatchContext) -> Result<Operation, Str
 
 /// The kernel rejects a wrong option only when Envoy opens the port, so no other options are allowed. The numbers are those of Linux.
 fn keepalive(options: &[SocketOption]) -> Result<Option<Keepalive>, String> {
-    let mut keepalive = Keepalive { time: None, interval: None, probes: None };
-    for &SocketOption { level, name, int_value } in options {
+    let mut keepalive = Keepalive {
+        time: None,
+        interval: None,
+        probes: None,
+    };
+    for &SocketOption {
+        level,
+        name,
+        int_value,
+    } in options
+    {
         let seconds = Some(Duration::from_secs(int_value.into()));
         match (level, name, int_value) {
             // `SO_KEEPALIVE`, which each listener has.
@@ -82,7 +97,11 @@ fn keepalive(options: &[SocketOption]) -> Result<Option<Keepalive>, String> {
             (6, 4, 1..=32_767) => keepalive.time = seconds,
             (6, 5, 1..=32_767) => keepalive.interval = seconds,
             (6, 6, 1..=127) => keepalive.probes = Some(int_value),
-            _ => return Err("is not supported: socket_options can only set TCP keepalive".to_owned()),
+            _ => {
+                return Err(
+                    "is not supported: socket_options can only set TCP keepalive".to_owned(),
+                );
+            }
         }
     }
     Ok((!options.is_empty()).then_some(keepalive))

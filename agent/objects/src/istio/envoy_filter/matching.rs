@@ -44,7 +44,10 @@ impl TryFrom<String> for VersionMatch {
         if pattern.len() > MAX_PATTERN {
             return Ok(Self(false));
         }
-        let regex = RegexBuilder::new(&pattern).unicode(false).size_limit(64 * 1024).build();
+        let regex = RegexBuilder::new(&pattern)
+            .unicode(false)
+            .size_limit(64 * 1024)
+            .build();
         let regex = regex.map_err(|_| "is not a regular expression, or is too large")?;
         Ok(Self(regex.is_match(ISTIO_VERSION.as_bytes())))
     }
@@ -89,7 +92,9 @@ impl TryFrom<String> for FilterName {
 
     fn try_from(name: String) -> Result<Self, String> {
         Ok(Self(match name.strip_prefix("envoy.") {
-            Some(old @ ("http_connection_manager" | "tcp_proxy")) => format!("envoy.filters.network.{old}"),
+            Some(old @ ("http_connection_manager" | "tcp_proxy")) => {
+                format!("envoy.filters.network.{old}")
+            }
             Some(old @ ("router" | "cors" | "fault")) => format!("envoy.filters.http.{old}"),
             _ if name.starts_with("istio") => {
                 return Err(format!(
@@ -104,7 +109,9 @@ impl TryFrom<String> for FilterName {
 
 impl Match {
     pub(super) fn includes_this_version(&self) -> bool {
-        self.proxy.proxy_version.is_none_or(|VersionMatch(matches)| matches)
+        self.proxy
+            .proxy_version
+            .is_none_or(|VersionMatch(matches)| matches)
     }
 
     /// The filter that it names in a list.
@@ -113,20 +120,32 @@ impl Match {
             ApplyTo::Listener | ApplyTo::ListenerFilter => &self.listener.listener_filter,
             ApplyTo::NetworkFilter => &self.listener.filter_chain.filter.name,
             ApplyTo::HttpFilter => &self.listener.filter_chain.filter.sub_filter.name,
-            ApplyTo::RouteConfiguration | ApplyTo::VirtualHost | ApplyTo::HttpRoute | ApplyTo::Cluster => {
-                &None
-            }
+            ApplyTo::RouteConfiguration
+            | ApplyTo::VirtualHost
+            | ApplyTo::HttpRoute
+            | ApplyTo::Cluster => &None,
         };
-        name.as_ref().map(|FilterName(name)| name.clone()).filter(|name| !name.is_empty())
+        name.as_ref()
+            .map(|FilterName(name)| name.clone())
+            .filter(|name| !name.is_empty())
     }
 
     /// The ports of a sidecar's own listeners stand for all ports.
     pub(super) fn port(&self) -> Option<NonZeroU16> {
-        let Port(port) = self.listener.filter_chain.destination_port.or(self.listener.port_number)?;
-        (self.context == PatchContext::Gateway || ![15_001, 15_006].contains(&port.get())).then_some(port)
+        let Port(port) = self
+            .listener
+            .filter_chain
+            .destination_port
+            .or(self.listener.port_number)?;
+        (self.context == PatchContext::Gateway || ![15_001, 15_006].contains(&port.get()))
+            .then_some(port)
     }
 
     pub(super) fn sni(&self) -> Option<String> {
-        self.listener.filter_chain.sni.clone().filter(|name| !name.is_empty())
+        self.listener
+            .filter_chain
+            .sni
+            .clone()
+            .filter(|name| !name.is_empty())
     }
 }

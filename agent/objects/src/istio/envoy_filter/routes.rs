@@ -1,6 +1,8 @@
 //! Patches of route configurations, virtual hosts and routes.
 
-use agent_policy::envoy_filter::{AppendAction, HeaderPatch, PatchContext, RouteFields, RouteMatch};
+use agent_policy::envoy_filter::{
+    AppendAction, HeaderPatch, PatchContext, RouteFields, RouteMatch,
+};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -38,20 +40,33 @@ struct VirtualHostRoute {
 impl RouteConfiguration {
     pub(super) fn routes(&self, context: PatchContext) -> Result<RouteMatch, &'static str> {
         let VirtualHost { name, route } = &self.vhost;
-        let (host, port) = match name.rsplit_once([':', '|']).map(|(host, port)| (host, port.parse())) {
+        let (host, port) = match name
+            .rsplit_once([':', '|'])
+            .map(|(host, port)| (host, port.parse()))
+        {
             Some((host, Ok(port))) => (host, Some(port)),
             _ if name.is_empty() => ("", self.port_number.map(|Port(port)| port)),
             _ => return Err("the name of a virtual host is HOST:PORT or inbound|http|PORT"),
         };
         let named = |name: &str| (!name.is_empty()).then(|| name.to_owned());
         match (context, host, route.name.as_str(), route.action.as_str()) {
-            (PatchContext::Gateway, _, rule, "" | "ANY") => {
-                Ok(RouteMatch { host: named(host), port, rule: named(rule) })
-            }
-            (PatchContext::SidecarInbound, "" | "inbound|http", "" | "default", "" | "ANY" | "ROUTE") => {
-                Ok(RouteMatch { port, ..RouteMatch::default() })
-            }
-            (PatchContext::Any | PatchContext::SidecarOutbound, "", "", "" | "ANY") if port.is_none() => {
+            (PatchContext::Gateway, _, rule, "" | "ANY") => Ok(RouteMatch {
+                host: named(host),
+                port,
+                rule: named(rule),
+            }),
+            (
+                PatchContext::SidecarInbound,
+                "" | "inbound|http",
+                "" | "default",
+                "" | "ANY" | "ROUTE",
+            ) => Ok(RouteMatch {
+                port,
+                ..RouteMatch::default()
+            }),
+            (PatchContext::Any | PatchContext::SidecarOutbound, "", "", "" | "ANY")
+                if port.is_none() =>
+            {
                 Ok(RouteMatch::default())
             }
             _ => Err(
@@ -103,7 +118,11 @@ struct RouteAction {
     rate_limits: Vec<Value>,
 }
 
-pub(super) fn fields(value: Value, apply_to: ApplyTo, context: PatchContext) -> Result<RouteFields, String> {
+pub(super) fn fields(
+    value: Value,
+    apply_to: ApplyTo,
+    context: PatchContext,
+) -> Result<RouteFields, String> {
     let fields: Fields = parse(value)?;
     // The outbound routes of sidecars are shared, so their route configuration gets what is for all of them.
     let is_for_configuration = apply_to == ApplyTo::RouteConfiguration
@@ -114,17 +133,26 @@ pub(super) fn fields(value: Value, apply_to: ApplyTo, context: PatchContext) -> 
         return Err(message.to_owned());
     }
     rate_limits.iter_mut().try_for_each(check_rate_limit)?;
-    let filters = fields.typed_per_filter_config.into_iter().map(|(name, config)| match name.as_str() {
-        "envoy.filters.http.rbac" | "envoy.filters.http.jwt_authn" => {
-            Err(format!("a configuration of {name} is not supported: use an AuthorizationPolicy"))
-        }
-        _ => filter(json!({"name": name, "typed_config": config})),
-    });
+    let filters = fields
+        .typed_per_filter_config
+        .into_iter()
+        .map(|(name, config)| match name.as_str() {
+            "envoy.filters.http.rbac" | "envoy.filters.http.jwt_authn" => Err(format!(
+                "a configuration of {name} is not supported: use an AuthorizationPolicy"
+            )),
+            _ => filter(json!({"name": name, "typed_config": config})),
+        });
     Ok(RouteFields {
         is_for_host: apply_to == ApplyTo::VirtualHost,
         is_for_configuration,
-        request: headers(fields.request_headers_to_add, fields.request_headers_to_remove)?,
-        response: headers(fields.response_headers_to_add, fields.response_headers_to_remove)?,
+        request: headers(
+            fields.request_headers_to_add,
+            fields.request_headers_to_remove,
+        )?,
+        response: headers(
+            fields.response_headers_to_add,
+            fields.response_headers_to_remove,
+        )?,
         rate_limits,
         filters: filters.collect::<Result<_, _>>()?,
     })
@@ -137,8 +165,16 @@ fn headers(add: Vec<HeaderOption>, remove: Vec<Line>) -> Result<HeaderPatch, Str
         }
         Ok(name)
     };
-    let added = |HeaderOption { header, append, append_action }: HeaderOption| {
-        let action = if append == Some(false) { AppendAction::OverwriteIfExistsOrAdd } else { append_action };
+    let added = |HeaderOption {
+                     header,
+                     append,
+                     append_action,
+                 }: HeaderOption| {
+        let action = if append == Some(false) {
+            AppendAction::OverwriteIfExistsOrAdd
+        } else {
+            append_action
+        };
         name(header.key).map(|name| (name, header.value.0, action))
     };
     Ok(HeaderPatch {
@@ -154,11 +190,16 @@ fn check_rate_limit(value: &mut Value) -> Result<(), String> {
         Value::Array(items) => items.iter_mut().try_for_each(check_rate_limit),
         Value::Object(fields) => {
             fields.retain(|name, _| spelling(name) != "googlere2");
-            let is_known = |name: &str| RATE_LIMIT_FIELDS.split(' ').any(|it| spelling(it) == spelling(name));
+            let is_known = |name: &str| {
+                RATE_LIMIT_FIELDS
+                    .split(' ')
+                    .any(|it| spelling(it) == spelling(name))
+            };
             match fields.keys().find(|name| !is_known(name)) {
-                Some(name) => {
-                    Err(format!("{:?} is not supported in rate_limits: use a RateLimitPolicy", short(name)))
-                }
+                Some(name) => Err(format!(
+                    "{:?} is not supported in rate_limits: use a RateLimitPolicy",
+                    short(name)
+                )),
                 None => fields.values_mut().try_for_each(check_rate_limit),
             }
         }

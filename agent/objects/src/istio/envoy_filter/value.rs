@@ -33,25 +33,51 @@ pub(super) fn parse<T: DeserializeOwned>(value: Value) -> Result<T, String> {
 
 /// A filter with `name` and `typed_config`.
 pub(super) fn filter(value: Value) -> Result<Extension, String> {
-    let Filter { name, typed_config: mut config } = parse(value)?;
+    let Filter {
+        name,
+        typed_config: mut config,
+    } = parse(value)?;
     let mut type_url = config.remove("@type");
-    if type_url.as_ref().and_then(Value::as_str).is_some_and(|url| url.ends_with(".TypedStruct")) {
-        type_url = config.remove("type_url").or_else(|| config.remove("typeUrl"));
-        config = config.get("value").and_then(Value::as_object).cloned().unwrap_or_default();
+    if type_url
+        .as_ref()
+        .and_then(Value::as_str)
+        .is_some_and(|url| url.ends_with(".TypedStruct"))
+    {
+        type_url = config
+            .remove("type_url")
+            .or_else(|| config.remove("typeUrl"));
+        config = config
+            .get("value")
+            .and_then(Value::as_object)
+            .cloned()
+            .unwrap_or_default();
     }
-    let type_url = match (type_url, UNTYPED.iter().find(|(end, _)| name.ends_with(end))) {
+    let type_url = match (
+        type_url,
+        UNTYPED.iter().find(|(end, _)| name.ends_with(end)),
+    ) {
         (Some(Value::String(url)), _) => url,
         (_, Some((_, name))) => format!("type.googleapis.com/envoy.extensions.filters.{name}"),
         _ => return Err("needs a typed_config with an @type".to_owned()),
     };
     if type_url.contains(".wasm.") {
-        return Err(format!("Wasm is not supported. {}", crate::fields::instead_of("WasmPlugin")));
+        return Err(format!(
+            "Wasm is not supported. {}",
+            crate::fields::instead_of("WasmPlugin")
+        ));
     }
     if !type_url.starts_with("type.googleapis.com/envoy.extensions.") {
-        return Err(format!("{:?} is not supported: use an extension of Envoy's API v3", short(&type_url)));
+        return Err(format!(
+            "{:?} is not supported: use an extension of Envoy's API v3",
+            short(&type_url)
+        ));
     }
     Ok(Extension {
-        name: if name.is_empty() { type_url.clone() } else { name },
+        name: if name.is_empty() {
+            type_url.clone()
+        } else {
+            name
+        },
         type_url,
         config: config.into(),
     })
@@ -60,11 +86,12 @@ pub(super) fn filter(value: Value) -> Result<Extension, String> {
 /// Fields of the last network filter.
 pub(super) fn proxy(value: Value) -> Result<Extension, String> {
     let proxy = filter(value)?;
-    let is_known =
-        [".v3.HttpConnectionManager", ".v3.TcpProxy"].iter().any(|end| proxy.type_url.ends_with(end));
-    is_known
-        .then_some(proxy)
-        .ok_or_else(|| "is not supported: merge into an HttpConnectionManager or a TcpProxy".to_owned())
+    let is_known = [".v3.HttpConnectionManager", ".v3.TcpProxy"]
+        .iter()
+        .any(|end| proxy.type_url.ends_with(end));
+    is_known.then_some(proxy).ok_or_else(|| {
+        "is not supported: merge into an HttpConnectionManager or a TcpProxy".to_owned()
+    })
 }
 
 /// The names `outbound|PORT|SUBSET|HOST` in a configuration, also inside of scripts.
@@ -76,15 +103,20 @@ pub(super) fn clusters(config: &Value) -> Result<Vec<(String, Destination)>, Str
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"|.-".contains(c));
     let names = words.filter(|word| word.starts_with("outbound|"));
     let parse = |name: &str| {
-        destination(name).ok_or_else(|| format!("{:?} is not outbound|PORT|SUBSET|HOST", short(name)))
+        destination(name)
+            .ok_or_else(|| format!("{:?} is not outbound|PORT|SUBSET|HOST", short(name)))
     };
-    names.map(|name| Ok((name.to_owned(), parse(name)?))).collect()
+    names
+        .map(|name| Ok((name.to_owned(), parse(name)?)))
+        .collect()
 }
 
 fn destination(cluster: &str) -> Option<Destination> {
     let [_, port, subset, host] = cluster.split('|').collect::<Vec<_>>().try_into().ok()?;
     Some(Destination {
-        service: Host::try_from(host.to_owned()).ok()?.into_service(&DEFAULT_NAMESPACE.parse().ok()?),
+        service: Host::try_from(host.to_owned())
+            .ok()?
+            .into_service(&DEFAULT_NAMESPACE.parse().ok()?),
         port: Some(port.parse().ok()?),
         subset: (!subset.is_empty()).then(|| subset.to_ascii_lowercase()),
         route_namespace: None,

@@ -90,11 +90,16 @@ impl TryFrom<BTreeMap<String, TagOverride>> for Tags {
                 // Istio omits such a label. Envoy would reject all telemetry of the proxy.
                 (Operation::Upsert, Some(value)) if is_other_syntax(&value) => Ok((name, None)),
                 // It would end the expression in Envoy's format string.
-                (Operation::Upsert, Some(value)) if value.contains('%') => error("has a % in its value"),
+                (Operation::Upsert, Some(value)) if value.contains('%') => {
+                    error("has a % in its value")
+                }
                 (Operation::Upsert, value) => Ok((name, value)),
             }
         };
-        tags.into_iter().map(tag).collect::<Result<_, _>>().map(Self)
+        tags.into_iter()
+            .map(tag)
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 }
 
@@ -111,7 +116,9 @@ fn is_other_syntax(value: &str) -> bool {
         }
     }
     // Escapes, triple quotes and comments change what is quoted.
-    let is_simple = !["\\", "'''", "\"\"\""].into_iter().any(|mark| value.contains(mark));
+    let is_simple = !["\\", "'''", "\"\"\""]
+        .into_iter()
+        .any(|mark| value.contains(mark));
     let has_default = unquoted.replace("||", "").contains('|');
     value.starts_with('%') || (is_simple && !unquoted.contains("//") && has_default)
 }
@@ -134,11 +141,21 @@ impl From<Metrics> for MetricsRule {
                 Selected::Absent => return None,
             };
             let tags = change.tag_overrides.unwrap_or_default().0;
-            Some(MetricsOverride { mode: selector.mode.into(), metric, disabled: change.disabled, tags })
+            Some(MetricsOverride {
+                mode: selector.mode.into(),
+                metric,
+                disabled: change.disabled,
+                tags,
+            })
         };
         Self {
             providers: names(metrics.providers),
-            overrides: metrics.overrides.0.into_iter().filter_map(convert).collect(),
+            overrides: metrics
+                .overrides
+                .0
+                .into_iter()
+                .filter_map(convert)
+                .collect(),
         }
     }
 }

@@ -52,16 +52,26 @@ impl TryFrom<BTreeMap<Name, CustomTag>> for Tags {
         if tags.len() > MAX {
             return Err(format!("has more than {MAX} entries"));
         }
-        let named = |kind: fn(String, String) -> SpanTag, Named { name, default_value }| {
-            kind(name.0, default_value.map(|line| line.0).unwrap_or_default())
-        };
-        let tag = |(Name(name), tag): (Name, CustomTag)| match (tag.literal, tag.environment, tag.header) {
-            (Some(literal), None, None) => Ok((name, SpanTag::Literal(literal.value.0))),
-            (None, Some(variable), None) => Ok((name, named(SpanTag::Environment, variable))),
-            (None, None, Some(header)) => Ok((name, named(SpanTag::Header, header))),
-            _ => Err(format!("{name:?} needs exactly one of literal, environment and header")),
-        };
-        tags.into_iter().map(tag).collect::<Result<_, _>>().map(Self)
+        let named =
+            |kind: fn(String, String) -> SpanTag,
+             Named {
+                 name,
+                 default_value,
+             }| { kind(name.0, default_value.map(|line| line.0).unwrap_or_default()) };
+        let tag =
+            |(Name(name), tag): (Name, CustomTag)| match (tag.literal, tag.environment, tag.header)
+            {
+                (Some(literal), None, None) => Ok((name, SpanTag::Literal(literal.value.0))),
+                (None, Some(variable), None) => Ok((name, named(SpanTag::Environment, variable))),
+                (None, None, Some(header)) => Ok((name, named(SpanTag::Header, header))),
+                _ => Err(format!(
+                    "{name:?} needs exactly one of literal, environment and header"
+                )),
+            };
+        tags.into_iter()
+            .map(tag)
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 }
 
@@ -70,7 +80,9 @@ impl From<Tracing> for TracingRule {
         Self {
             mode: rule.r#match.unwrap_or_default().mode.into(),
             provider: names(rule.providers).pop(),
-            sampling: rule.random_sampling_percentage.map(|percent| Share { millionths: percent.0 }),
+            sampling: rule.random_sampling_percentage.map(|percent| Share {
+                millionths: percent.0,
+            }),
             disabled: rule.disable_span_reporting,
             tags: rule.custom_tags.map(|tags| tags.0),
         }

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use agent_policy::{
-    Abort, Action, Delay, DestinationRule, Forward, HttpMatch, HttpRoutes, Share, Text, TlsMode, ValueMatch,
+    Abort, Action, Delay, DestinationRule, Forward, HttpMatch, HttpRoutes, Share, Text, TlsMode,
+    ValueMatch,
 };
 use serde_json::{Value, json};
 
@@ -13,7 +14,10 @@ use crate::VirtualService;
 fn routes(host: &str, http: &Value) -> HttpRoutes {
     let VirtualService { routes, .. } = decode(&json!({ "hosts": [host], "http": http })).unwrap();
     assert_eq!(routes.parents.len(), 1);
-    assert_eq!(routes.parents[0].service.to_string(), format!("{host}.shop"));
+    assert_eq!(
+        routes.parents[0].service.to_string(),
+        format!("{host}.shop")
+    );
     routes
 }
 
@@ -27,7 +31,14 @@ fn forward(action: &Action) -> &Forward {
 /// Subsets and weights of a rule.
 fn shares(routes: &HttpRoutes, rule: usize) -> Vec<(&str, u32)> {
     let to = &forward(&routes.rules[rule].action).to;
-    to.iter().map(|to| (to.to.as_ref().unwrap().subset.as_deref().unwrap(), to.weight)).collect()
+    to.iter()
+        .map(|to| {
+            (
+                to.to.as_ref().unwrap().subset.as_deref().unwrap(),
+                to.weight,
+            )
+        })
+        .collect()
 }
 
 fn to(host: &str, subset: &str) -> Value {
@@ -48,23 +59,48 @@ fn requests_of_one_user_go_to_another_version() {
         { "route": [to("reviews", "v1")] },
     ]);
     let routes = routes("reviews", &http);
-    assert_eq!((shares(&routes, 0), shares(&routes, 1)), (vec![("v2", 1)], vec![("v1", 1)]));
-    let jason = ("end-user".to_owned(), ValueMatch::Is(Text::Exact("jason".to_owned())));
-    assert_eq!(routes.rules[0].matches, [HttpMatch { headers: vec![jason], ..HttpMatch::default() }]);
+    assert_eq!(
+        (shares(&routes, 0), shares(&routes, 1)),
+        (vec![("v2", 1)], vec![("v1", 1)])
+    );
+    let jason = (
+        "end-user".to_owned(),
+        ValueMatch::Is(Text::Exact("jason".to_owned())),
+    );
+    assert_eq!(
+        routes.rules[0].matches,
+        [HttpMatch {
+            headers: vec![jason],
+            ..HttpMatch::default()
+        }]
+    );
 }
 
 #[test]
 fn faults_delay_and_abort_requests() {
     let http = |fault: Value| json!([{ "fault": fault, "route": [to("ratings", "v1")] }]);
     let delay = json!({ "delay": { "percentage": { "value": 100.0 }, "fixedDelay": "7s" } });
-    let expected = Delay { share: Share::ALL, time: Duration::from_secs(7) };
+    let expected = Delay {
+        share: Share::ALL,
+        time: Duration::from_secs(7),
+    };
     let delayed = routes("ratings", &http(delay));
-    assert_eq!(forward(&delayed.rules[0].action).fault.delay, Some(expected));
+    assert_eq!(
+        forward(&delayed.rules[0].action).fault.delay,
+        Some(expected)
+    );
 
     let abort = json!({ "abort": { "percentage": { "value": 100 }, "httpStatus": 500 } });
     let aborted = routes("ratings", &http(abort));
-    let expected = Abort { share: Share::ALL, status: 500, is_grpc: false };
-    assert_eq!(forward(&aborted.rules[0].action).fault.abort, Some(expected));
+    let expected = Abort {
+        share: Share::ALL,
+        status: 500,
+        is_grpc: false,
+    };
+    assert_eq!(
+        forward(&aborted.rules[0].action).fault.abort,
+        Some(expected)
+    );
 }
 
 #[test]
@@ -72,7 +108,10 @@ fn half_of_the_requests_go_to_another_version() {
     let (mut v1, mut v3) = (to("reviews", "v1"), to("reviews", "v3"));
     v1["weight"] = json!(50);
     v3["weight"] = json!(50);
-    assert_eq!(shares(&routes("reviews", &json!([{ "route": [v1, v3] }])), 0), [("v1", 50), ("v3", 50)]);
+    assert_eq!(
+        shares(&routes("reviews", &json!([{ "route": [v1, v3] }])), 0),
+        [("v1", 50), ("v3", 50)]
+    );
 }
 
 #[test]

@@ -11,15 +11,23 @@ use serde_json::{Value, json};
 use super::decode;
 
 fn policy(policy: Value) -> TrafficPolicy {
-    decode::<DestinationRule>(&json!({ "host": "web", "trafficPolicy": policy })).unwrap().policy
+    decode::<DestinationRule>(&json!({ "host": "web", "trafficPolicy": policy }))
+        .unwrap()
+        .policy
 }
 
 #[test]
 fn load_balancers_are_translated() {
     for (balancer, expected) in [
-        (json!({ "simple": "LEAST_CONN" }), Some(Balancing::LeastRequest)),
+        (
+            json!({ "simple": "LEAST_CONN" }),
+            Some(Balancing::LeastRequest),
+        ),
         (json!({ "simple": "UNSPECIFIED" }), None),
-        (json!({ "consistentHash": { "useSourceIp": true } }), Some(Balancing::Hash(HashKey::Client))),
+        (
+            json!({ "consistentHash": { "useSourceIp": true } }),
+            Some(Balancing::Hash(HashKey::Client)),
+        ),
         (
             json!({ "consistentHash": { "httpHeaderName": "X-User", "ringHash": {} } }),
             Some(Balancing::Hash(HashKey::Header("x-user".to_owned()))),
@@ -34,10 +42,19 @@ fn load_balancers_are_translated() {
             })),
         ),
     ] {
-        assert_eq!(policy(json!({ "loadBalancer": balancer })).balancing, expected);
+        assert_eq!(
+            policy(json!({ "loadBalancer": balancer })).balancing,
+            expected
+        );
     }
-    for warm_up in [json!({ "warmup": { "duration": "30s" } }), json!({ "warmupDurationSecs": "30s" })] {
-        assert_eq!(policy(json!({ "loadBalancer": warm_up })).warm_up, Some(Duration::from_secs(30)));
+    for warm_up in [
+        json!({ "warmup": { "duration": "30s" } }),
+        json!({ "warmupDurationSecs": "30s" }),
+    ] {
+        assert_eq!(
+            policy(json!({ "loadBalancer": warm_up })).warm_up,
+            Some(Duration::from_secs(30))
+        );
     }
 }
 
@@ -60,19 +77,36 @@ fn limits_of_zero_are_no_limits() {
         connect_timeout: Some(Duration::from_millis(30)),
         ..Default::default()
     };
-    assert_eq!(policy(json!({ "connectionPool": pool })).limits, Some(expected));
+    assert_eq!(
+        policy(json!({ "connectionPool": pool })).limits,
+        Some(expected)
+    );
 }
 
 #[test]
 fn idle_timeout_of_tcp_is_the_default_for_http_and_zero_disables_it() {
     let seconds = |seconds| Some(Duration::from_secs(seconds));
     for (pool, of_tcp, of_http) in [
-        (json!({ "tcp": { "idleTimeout": "9s" } }), seconds(9), seconds(9)),
-        (json!({ "tcp": { "idleTimeout": "9s" }, "http": { "idleTimeout": "1s" } }), seconds(9), seconds(1)),
+        (
+            json!({ "tcp": { "idleTimeout": "9s" } }),
+            seconds(9),
+            seconds(9),
+        ),
+        (
+            json!({ "tcp": { "idleTimeout": "9s" }, "http": { "idleTimeout": "1s" } }),
+            seconds(9),
+            seconds(1),
+        ),
         (json!({ "tcp": { "idleTimeout": "0s" } }), None, seconds(0)),
     ] {
         let policy = policy(json!({ "connectionPool": pool }));
-        assert_eq!((policy.tcp_timeouts.idle, policy.limits.unwrap().idle_timeout), (of_tcp, of_http));
+        assert_eq!(
+            (
+                policy.tcp_timeouts.idle,
+                policy.limits.unwrap().idle_timeout
+            ),
+            (of_tcp, of_http)
+        );
     }
 }
 
@@ -86,7 +120,10 @@ fn subset_replaces_the_whole_load_balancer_only_in_istio() {
     .unwrap();
     for (semantics, has_warm_up) in [(Semantics::Isthmus, true), (Semantics::Istio, false)] {
         let policy = rule.policy_with(semantics, 80, rule.subsets.get("v1"));
-        assert_eq!((policy.warm_up.is_some(), policy.retry_budget.is_some()), (has_warm_up, true));
+        assert_eq!(
+            (policy.warm_up.is_some(), policy.retry_budget.is_some()),
+            (has_warm_up, true)
+        );
     }
 }
 
@@ -136,7 +173,10 @@ fn outlier_detection_is_translated() {
             },
         ),
     ] {
-        assert_eq!(policy(json!({ "outlierDetection": detection })).outliers, Some(expected));
+        assert_eq!(
+            policy(json!({ "outlierDetection": detection })).outliers,
+            Some(expected)
+        );
     }
 }
 

@@ -16,8 +16,17 @@ fn policy_and_hosts_are_read() {
     .unwrap();
     assert_eq!(sidecar.outbound, Some(OutboundTrafficPolicy::RegistryOnly));
     let hosts = sidecar.hosts.unwrap();
-    let hosts: Vec<_> = hosts.iter().map(|host| (&host.namespace, host.host.as_str())).collect();
-    assert_eq!(hosts, [(&EgressNamespace::OfClient, "*"), (&EgressNamespace::Any, "api.example.com")]);
+    let hosts: Vec<_> = hosts
+        .iter()
+        .map(|host| (&host.namespace, host.host.as_str()))
+        .collect();
+    assert_eq!(
+        hosts,
+        [
+            (&EgressNamespace::OfClient, "*"),
+            (&EgressNamespace::Any, "api.example.com")
+        ]
+    );
     assert_eq!(decode::<Sidecar>(&json!({})).unwrap().hosts, None);
 }
 
@@ -26,7 +35,10 @@ fn policy_and_hosts_are_read() {
 fn errors_in_sidecars_name_the_field() {
     for (spec, expected) in [
         (json!({ "ingress": [{}] }), "ingress[0]"),
-        (json!({ "egress": [{ "captureMode": "NONE" }] }), "egress[0].captureMode: NONE is not supported"),
+        (
+            json!({ "egress": [{ "captureMode": "NONE" }] }),
+            "egress[0].captureMode: NONE is not supported",
+        ),
         (
             json!({ "egress": [{ "hosts": ["web"] }] }),
             "egress[0].hosts[0]: \"web\" is not a namespace and a host",
@@ -37,6 +49,9 @@ fn errors_in_sidecars_name_the_field() {
         ),
     ] {
         let error = decode::<Sidecar>(&spec).unwrap_err();
-        assert!(error.starts_with(&format!("spec.{expected}")), "{error}\nexpected: {expected}");
+        assert!(
+            error.starts_with(&format!("spec.{expected}")),
+            "{error}\nexpected: {expected}"
+        );
     }
 }

@@ -9,8 +9,8 @@ use federation_model::{SpiffeId, TrustDomain};
 use super::{Attachment, PortMap, Scope};
 use crate::access::policy_set::Named;
 use crate::access::{
-    Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition, Glob,
-    NamedRule, PolicyAction, RuleSet,
+    Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition,
+    Glob, NamedRule, PolicyAction, RuleSet,
 };
 
 /// Maximum number of pairs of an attached and a shared `ALLOW` rule. With more, no client is allowed.
@@ -25,21 +25,33 @@ impl Attachment {
         [local, shared]: Policies<'_>,
         lower: impl Fn(Policies<'_>) -> Authorization,
     ) -> Authorization {
-        let scope = |namespace: &str, name: &str| self.scopes.get(&(Arc::from(namespace), Arc::from(name)));
+        let scope =
+            |namespace: &str, name: &str| self.scopes.get(&(Arc::from(namespace), Arc::from(name)));
         let mut selecting = local.to_vec();
         selecting.retain(|(namespace, name, _)| scope(namespace, name).is_none());
         let mut stages = lower([selecting.as_slice(), shared]);
         let gateways = self.named_gateways(&stages);
         if let Some((path, ports)) = &self.waypoint {
-            change_rules(&mut stages, |rule, grants| stand_for_clients(rule, grants, path, ports));
+            change_rules(&mut stages, |rule, grants| {
+                stand_for_clients(rule, grants, path, ports)
+            });
         }
 
         let (mut allowed, mut restricted) = (RuleSet::default(), Some(BTreeSet::new()));
         for policy in local {
-            let Some(scope) = scope(policy.0, policy.1) else { continue };
+            let Some(scope) = scope(policy.0, policy.1) else {
+                continue;
+            };
             let mut own = lower([std::slice::from_ref(policy), &[]]);
-            change_rules(&mut own, |rule, grants| Vec::from_iter(self.limit(rule, grants, scope)));
-            let Authorization { audit, custom, deny, allow: [allow, _] } = own;
+            change_rules(&mut own, |rule, grants| {
+                Vec::from_iter(self.limit(rule, grants, scope))
+            });
+            let Authorization {
+                audit,
+                custom,
+                deny,
+                allow: [allow, _],
+            } = own;
             if allow.enforced.is_some() {
                 match (scope, &mut restricted) {
                     (Scope::Ports(map), Some(ports)) => ports.extend(target_ports(map)),
@@ -70,19 +82,31 @@ impl Attachment {
     /// A rule for the ingress gateways that a local policy allows by name. Istio's guide relies on their avoiding the waypoint.
     fn named_gateways(&self, stages: &Authorization) -> Option<NamedRule> {
         let [local, _] = &stages.allow;
-        let conditions = local.enforced.iter().flatten().flat_map(|named| named.rule.conditions());
+        let conditions = local
+            .enforced
+            .iter()
+            .flatten()
+            .flat_map(|named| named.rule.conditions());
         let clients = conditions.filter_map(|condition| match &condition.attribute {
             Attribute::Identity(clients) if !condition.is_negated => Some(clients),
             _ => None,
         });
-        let is_gateway =
-            |client: &&ClientIdentity| account(client).is_some_and(|(_, path)| self.gateways.contains(&path));
+        let is_gateway = |client: &&ClientIdentity| {
+            account(client).is_some_and(|(_, path)| self.gateways.contains(&path))
+        };
         let clients: Vec<_> = clients.flatten().filter(is_gateway).cloned().collect();
         if clients.is_empty() {
             return None;
         }
-        let when = vec![Condition { attribute: Attribute::Identity(clients), is_negated: false }];
-        Some(added("ingress gateways", "a policy with a selector allows this ingress gateway", when))
+        let when = vec![Condition {
+            attribute: Attribute::Identity(clients),
+            is_negated: false,
+        }];
+        Some(added(
+            "ingress gateways",
+            "a policy with a selector allows this ingress gateway",
+            when,
+        ))
     }
 
     /// The rule of an attached policy for the proxy. Its conditions name the ports of Services.
@@ -90,13 +114,17 @@ impl Attachment {
         if grants && *scope == Scope::Unknown {
             return None;
         }
-        named.rule =
-            named.rule.simplify(|Condition { attribute, is_negated }| match (attribute, self.routed) {
+        named.rule = named.rule.simplify(
+            |Condition {
+                 attribute,
+                 is_negated,
+             }| match (attribute, self.routed) {
                 (Attribute::Port(ports), Some(port)) => Some(ports.contains(&port) != *is_negated),
                 (Attribute::Port(_), None) if *scope == Scope::Unknown => Some(true),
                 (Attribute::Destination(_), Some(_)) => Some(!grants),
                 _ => None,
-            })?;
+            },
+        )?;
         if let Scope::Ports(map) | Scope::Workload(map) = scope {
             for condition in conditions_mut(&mut named.rule) {
                 if let Attribute::Port(ports) = &mut condition.attribute {
@@ -105,7 +133,10 @@ impl Attachment {
             }
         }
         if let Scope::Ports(map) = scope {
-            named.rule.when.push(on_ports(target_ports(map).collect(), false));
+            named
+                .rule
+                .when
+                .push(on_ports(target_ports(map).collect(), false));
         }
         Some(named)
     }
@@ -116,27 +147,50 @@ impl Authorization {
     ///
     /// If there is none, the rules allow the waypoint only what they allow the client, or what they grant the waypoint by name. An
     /// external authorizer can have such a condition.
-    pub fn favors(&self, own: &TrustDomain, waypoint: &SpiffeId, client: Option<&SpiffeId>) -> bool {
+    pub fn favors(
+        &self,
+        own: &TrustDomain,
+        waypoint: &SpiffeId,
+        client: Option<&SpiffeId>,
+    ) -> bool {
         if self.custom.enforced.iter().flatten().next().is_some() {
             return true;
         }
         let [local, shared] = &self.allow;
         let stages = [(&self.deny, false), (local, true), (shared, true)];
         stages.into_iter().any(|(rules, grants)| {
-            let mut conditions = rules.enforced.iter().flatten().flat_map(|named| named.rule.conditions());
-            conditions.any(|Condition { attribute, is_negated }| {
-                let Attribute::Identity(listed) = attribute else { return false };
-                let grants = grants != *is_negated;
-                let is_favored =
-                    |id: &SpiffeId| listed.iter().any(|it| it.includes(id, own, grants)) == grants;
-                let is_named =
-                    listed.iter().any(|it| account(it).is_some() && it.includes(waypoint, own, grants));
-                let has_all = |it: &ClientIdentity| {
-                    matches!(it, ClientIdentity::Principal(Glob::Any) | ClientIdentity::Namespace(Glob::Any))
-                };
-                let favors_client = client.map_or_else(|| listed.iter().any(has_all), is_favored);
-                is_favored(waypoint) && !is_named && !favors_client
-            })
+            let mut conditions = rules
+                .enforced
+                .iter()
+                .flatten()
+                .flat_map(|named| named.rule.conditions());
+            conditions.any(
+                |Condition {
+                     attribute,
+                     is_negated,
+                 }| {
+                    let Attribute::Identity(listed) = attribute else {
+                        return false;
+                    };
+                    let grants = grants != *is_negated;
+                    let is_favored = |id: &SpiffeId| {
+                        listed.iter().any(|it| it.includes(id, own, grants)) == grants
+                    };
+                    let is_named = listed
+                        .iter()
+                        .any(|it| account(it).is_some() && it.includes(waypoint, own, grants));
+                    let has_all = |it: &ClientIdentity| {
+                        matches!(
+                            it,
+                            ClientIdentity::Principal(Glob::Any)
+                                | ClientIdentity::Namespace(Glob::Any)
+                        )
+                    };
+                    let favors_client =
+                        client.map_or_else(|| listed.iter().any(has_all), is_favored);
+                    is_favored(waypoint) && !is_named && !favors_client
+                },
+            )
         })
     }
 }
@@ -145,17 +199,26 @@ impl AuthorizationPolicy {
     /// Like [`Authorization::favors`], for any waypoint of another cluster and any of its clients.
     pub fn can_favor_waypoints(&self) -> bool {
         let is_allow = self.action == PolicyAction::Allow;
-        let favors = |Condition { attribute, is_negated }: &Condition| match attribute {
+        let favors = |Condition {
+                          attribute,
+                          is_negated,
+                      }: &Condition| match attribute {
             Attribute::Identity(listed) => {
                 let grants = is_allow != *is_negated;
-                !listed.iter().all(|it| has_whole_domains(it) || (grants && account(it).is_some()))
+                !listed
+                    .iter()
+                    .all(|it| has_whole_domains(it) || (grants && account(it).is_some()))
             }
             Attribute::Address(_) | Attribute::ForwardedAddress(_) => true,
             _ => false,
         };
         self.can_deny()
             && (matches!(self.action, PolicyAction::Custom(_))
-                || self.rules.iter().flat_map(AuthorizationRule::conditions).any(favors))
+                || self
+                    .rules
+                    .iter()
+                    .flat_map(AuthorizationRule::conditions)
+                    .any(favors))
     }
 }
 
@@ -163,9 +226,9 @@ impl AuthorizationPolicy {
 fn has_whole_domains(client: &ClientIdentity) -> bool {
     match client {
         ClientIdentity::Principal(Glob::Any) | ClientIdentity::Namespace(Glob::Any) => true,
-        ClientIdentity::Principal(Glob::Prefix(text)) => {
-            text.split_once('/').is_none_or(|(_, path)| "ns/".starts_with(path))
-        }
+        ClientIdentity::Principal(Glob::Prefix(text)) => text
+            .split_once('/')
+            .is_none_or(|(_, path)| "ns/".starts_with(path)),
         _ => false,
     }
 }
@@ -180,7 +243,9 @@ fn account(client: &ClientIdentity) -> Option<(Option<&str>, String)> {
         ClientIdentity::Principal(Glob::Suffix(path)) if path.starts_with("/ns/") => {
             Some((None, path.clone()))
         }
-        ClientIdentity::Account { namespace, name } => Some((None, format!("/ns/{namespace}/sa/{name}"))),
+        ClientIdentity::Account { namespace, name } => {
+            Some((None, format!("/ns/{namespace}/sa/{name}")))
+        }
         _ => None,
     }
 }
@@ -194,12 +259,20 @@ fn stand_for_clients(
     ports: &BTreeSet<NonZeroU16>,
 ) -> Vec<NamedRule> {
     let mut wide = named.clone();
-    for Condition { attribute, is_negated } in conditions_mut(&mut wide.rule) {
-        let Attribute::Identity(clients) = attribute else { continue };
+    for Condition {
+        attribute,
+        is_negated,
+    } in conditions_mut(&mut wide.rule)
+    {
+        let Attribute::Identity(clients) = attribute else {
+            continue;
+        };
         for client in clients {
             *client = match account(client) {
                 Some((domain, own)) if own == path && grants != *is_negated => match domain {
-                    Some(domain) => ClientIdentity::Principal(Glob::Prefix(format!("{domain}/ns/"))),
+                    Some(domain) => {
+                        ClientIdentity::Principal(Glob::Prefix(format!("{domain}/ns/")))
+                    }
                     None => ClientIdentity::Namespace(Glob::Any),
                 },
                 _ => continue,
@@ -217,10 +290,24 @@ fn stand_for_clients(
 
 /// Replaces each rule. The second argument of `change` is whether a match gives access.
 fn change_rules(stages: &mut Authorization, change: impl Fn(NamedRule, bool) -> Vec<NamedRule>) {
-    let Authorization { audit, custom, deny, allow: [local, shared] } = stages;
-    for (set, grants) in [(audit, false), (custom, false), (deny, false), (local, true), (shared, true)] {
+    let Authorization {
+        audit,
+        custom,
+        deny,
+        allow: [local, shared],
+    } = stages;
+    for (set, grants) in [
+        (audit, false),
+        (custom, false),
+        (deny, false),
+        (local, true),
+        (shared, true),
+    ] {
         for rules in set.enforced.iter_mut().chain(&mut set.dry_run) {
-            *rules = std::mem::take(rules).into_iter().flat_map(|rule| change(rule, grants)).collect();
+            *rules = std::mem::take(rules)
+                .into_iter()
+                .flat_map(|rule| change(rule, grants))
+                .collect();
         }
     }
 }
@@ -236,7 +323,10 @@ fn append(set: &mut RuleSet, RuleSet { enforced, dry_run }: RuleSet) {
 /// The rules that match if one rule of each list does.
 fn pairs(first: &[NamedRule], second: &[NamedRule]) -> Vec<NamedRule> {
     let size = |rules: &[NamedRule]| -> usize {
-        rules.iter().map(|named| named.rule.from.len().max(named.rule.to.len()).max(1)).sum()
+        rules
+            .iter()
+            .map(|named| named.rule.from.len().max(named.rule.to.len()).max(1))
+            .sum()
     };
     if size(first).saturating_mul(size(second)) > MAX_PAIRS {
         return Vec::new();
@@ -245,7 +335,9 @@ fn pairs(first: &[NamedRule], second: &[NamedRule]) -> Vec<NamedRule> {
         if a.is_empty() || b.is_empty() {
             return [a, b].concat();
         }
-        a.iter().flat_map(|a| b.iter().map(move |b| [a.as_slice(), b.as_slice()].concat())).collect()
+        a.iter()
+            .flat_map(|a| b.iter().map(move |b| [a.as_slice(), b.as_slice()].concat()))
+            .collect()
     };
     let pair = |a: &NamedRule, b: &NamedRule| NamedRule {
         id: format!("{}+{}", a.id, b.id),
@@ -256,16 +348,30 @@ fn pairs(first: &[NamedRule], second: &[NamedRule]) -> Vec<NamedRule> {
             when: [a.rule.when.as_slice(), b.rule.when.as_slice()].concat(),
         },
     };
-    first.iter().flat_map(|a| second.iter().map(move |b| (a, b))).map(|(a, b)| pair(a, b)).collect()
+    first
+        .iter()
+        .flat_map(|a| second.iter().map(move |b| (a, b)))
+        .map(|(a, b)| pair(a, b))
+        .collect()
 }
 
 fn added(id: &str, description: &str, when: Vec<Condition>) -> NamedRule {
-    let rule = AuthorizationRule { when, ..AuthorizationRule::default() };
-    NamedRule { id: id.to_owned(), description: description.to_owned(), rule }
+    let rule = AuthorizationRule {
+        when,
+        ..AuthorizationRule::default()
+    };
+    NamedRule {
+        id: id.to_owned(),
+        description: description.to_owned(),
+        rule,
+    }
 }
 
 fn on_ports(ports: BTreeSet<NonZeroU16>, is_negated: bool) -> Condition {
-    Condition { attribute: Attribute::Port(ports.into_iter().collect()), is_negated }
+    Condition {
+        attribute: Attribute::Port(ports.into_iter().collect()),
+        is_negated,
+    }
 }
 
 fn target_ports(map: &PortMap) -> impl Iterator<Item = NonZeroU16> {
@@ -274,11 +380,21 @@ fn target_ports(map: &PortMap) -> impl Iterator<Item = NonZeroU16> {
 
 /// The ports of the pod behind service ports. Other numbers stay.
 fn behind(ports: &[NonZeroU16], map: &PortMap) -> Vec<NonZeroU16> {
-    let targets = map.iter().filter(|(port, _)| ports.contains(port)).map(|(_, target)| *target);
-    let others = ports.iter().copied().filter(|listed| map.iter().all(|(port, _)| port != listed));
+    let targets = map
+        .iter()
+        .filter(|(port, _)| ports.contains(port))
+        .map(|(_, target)| *target);
+    let others = ports
+        .iter()
+        .copied()
+        .filter(|listed| map.iter().all(|(port, _)| port != listed));
     targets.chain(others).collect()
 }
 
 fn conditions_mut(rule: &mut AuthorizationRule) -> impl Iterator<Item = &mut Condition> {
-    rule.from.iter_mut().chain(&mut rule.to).flatten().chain(&mut rule.when)
+    rule.from
+        .iter_mut()
+        .chain(&mut rule.to)
+        .flatten()
+        .chain(&mut rule.when)
 }

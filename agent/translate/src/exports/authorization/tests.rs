@@ -18,12 +18,27 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
         let metadata = json!({ "namespace": "demo", "name": name });
         let object = json!({ "apiVersion": api, "kind": kind, "metadata": metadata, "spec": spec });
         let document = Document::from_value(&object).unwrap();
-        let kind = agent_objects::KINDS.iter().find(|known| known.resource.kind == kind).unwrap();
-        (kind.decode)(&document).unwrap().store(document.key(), &mut objects);
+        let kind = agent_objects::KINDS
+            .iter()
+            .find(|known| known.resource.kind == kind)
+            .unwrap();
+        (kind.decode)(&document)
+            .unwrap()
+            .store(document.key(), &mut objects);
     };
-    add("Service", "v1", "web", &json!({ "selector": { "app": "web" }, "ports": [{ "port": 80 }] }));
+    add(
+        "Service",
+        "v1",
+        "web",
+        &json!({ "selector": { "app": "web" }, "ports": [{ "port": 80 }] }),
+    );
     for (index, spec) in specs.iter().enumerate() {
-        add("AuthorizationPolicy", "security.istio.io/v1", &format!("p{index}"), spec);
+        add(
+            "AuthorizationPolicy",
+            "security.istio.io/v1",
+            &format!("p{index}"),
+            spec,
+        );
     }
     let address = "10.1.0.1:8080".parse().unwrap();
     let mut export = testing::export("east", "demo/web");
@@ -39,7 +54,10 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
         ..LocalExport::new(export)
     };
     let id: ServiceId = "demo/web".parse().unwrap();
-    let mut view = LocalView { exports: [(id.clone(), Arc::new(own))].into(), ..LocalView::default() };
+    let mut view = LocalView {
+        exports: [(id.clone(), Arc::new(own))].into(),
+        ..LocalView::default()
+    };
     add_gateway_access(
         &mut view,
         &objects,
@@ -47,7 +65,12 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
         &Workloads::default(),
     );
     let own: TrustDomain = "east.lab".parse().unwrap();
-    let rules = view.exports[&id].clients.values().next().cloned().unwrap_or_default();
+    let rules = view.exports[&id]
+        .clients
+        .values()
+        .next()
+        .cloned()
+        .unwrap_or_default();
     let allowed = [WEB, OTHER, GATEWAY].map(|client| {
         let client: SpiffeId = client.parse().unwrap();
         rules.allow(&client, &own)
@@ -60,27 +83,67 @@ fn gateways_check_identities_and_ports_and_deny_what_only_sidecars_can_check() {
     let from = |principal: &str| json!([{ "source": { "principals": [principal] } }]);
     let to = |operation: Value| json!([{ "operation": operation }]);
     let web = from("west.lab/ns/shop/sa/web");
-    let [with_path, wrong_port, right_port] =
-        [json!({ "paths": ["/a"] }), json!({ "ports": ["80"] }), json!({ "ports": ["8080"] })].map(to);
+    let [with_path, wrong_port, right_port] = [
+        json!({ "paths": ["/a"] }),
+        json!({ "ports": ["80"] }),
+        json!({ "ports": ["8080"] }),
+    ]
+    .map(to);
     let app = |name: &str| json!({ "matchLabels": { "app": name } });
     let version = json!({ "matchLabels": { "version": "v1" } });
     for (specs, expected, is_warned) in [
         (vec![], [true; 3], false),
-        (vec![json!({ "rules": [{ "from": web }] })], [true, false, false], false),
-        (vec![json!({ "action": "DENY", "rules": [{ "from": web }] })], [false, true, false], false),
-        (vec![json!({ "rules": [{ "from": web, "to": with_path }] })], [false; 3], true),
+        (
+            vec![json!({ "rules": [{ "from": web }] })],
+            [true, false, false],
+            false,
+        ),
+        (
+            vec![json!({ "action": "DENY", "rules": [{ "from": web }] })],
+            [false, true, false],
+            false,
+        ),
+        (
+            vec![json!({ "rules": [{ "from": web, "to": with_path }] })],
+            [false; 3],
+            true,
+        ),
         (
             vec![json!({ "action": "DENY", "rules": [{ "from": web, "to": with_path }] })],
             [false, true, false],
             true,
         ),
-        (vec![json!({ "rules": [{ "from": web, "to": wrong_port }] })], [false; 3], false),
-        (vec![json!({ "rules": [{ "from": web, "to": right_port }] })], [true, false, false], false),
-        (vec![json!({ "selector": app("other"), "action": "DENY", "rules": [{}] })], [true; 3], false),
-        (vec![json!({ "selector": app("web"), "rules": [{ "from": web }] })], [true, false, false], false),
-        (vec![json!({ "selector": { "matchLabels": { "istio": "ingressgateway" } } })], [true; 3], false),
+        (
+            vec![json!({ "rules": [{ "from": web, "to": wrong_port }] })],
+            [false; 3],
+            false,
+        ),
+        (
+            vec![json!({ "rules": [{ "from": web, "to": right_port }] })],
+            [true, false, false],
+            false,
+        ),
+        (
+            vec![json!({ "selector": app("other"), "action": "DENY", "rules": [{}] })],
+            [true; 3],
+            false,
+        ),
+        (
+            vec![json!({ "selector": app("web"), "rules": [{ "from": web }] })],
+            [true, false, false],
+            false,
+        ),
+        (
+            vec![json!({ "selector": { "matchLabels": { "istio": "ingressgateway" } } })],
+            [true; 3],
+            false,
+        ),
         // The pods can have this label, or not.
-        (vec![json!({ "selector": version, "rules": [{ "from": web }] })], [true, false, false], false),
+        (
+            vec![json!({ "selector": version, "rules": [{ "from": web }] })],
+            [true, false, false],
+            false,
+        ),
         (
             vec![
                 json!({ "selector": version, "rules": [{ "from": web }] }),
@@ -89,12 +152,24 @@ fn gateways_check_identities_and_ports_and_deny_what_only_sidecars_can_check() {
             [false, true, false],
             false,
         ),
-        (vec![json!({ "action": "AUDIT", "rules": [{}] })], [true; 3], false),
-        (vec![json!({ "action": "CUSTOM", "provider": { "name": "opa" }, "rules": [{}] })], [false; 3], true),
+        (
+            vec![json!({ "action": "AUDIT", "rules": [{}] })],
+            [true; 3],
+            false,
+        ),
+        (
+            vec![json!({ "action": "CUSTOM", "provider": { "name": "opa" }, "rules": [{}] })],
+            [false; 3],
+            true,
+        ),
     ] {
         for protocol in [Protocol::Tcp, Protocol::Udp] {
             let (allowed, warning) = access(&specs, protocol);
-            assert_eq!((allowed, warning.is_some()), (expected, is_warned), "{protocol:?} {specs:?}");
+            assert_eq!(
+                (allowed, warning.is_some()),
+                (expected, is_warned),
+                "{protocol:?} {specs:?}"
+            );
         }
     }
 }

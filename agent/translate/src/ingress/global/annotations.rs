@@ -17,7 +17,9 @@ pub(super) const PUBLIC_ADDRESSES: &str = "isthmus.dev/public-addresses";
 type Annotations = BTreeMap<String, String>;
 
 pub(super) fn is_global(annotations: &Annotations) -> Result<bool, String> {
-    let value = annotations.get(GLOBAL).map_or(Ok(false), |value| value.parse());
+    let value = annotations
+        .get(GLOBAL)
+        .map_or(Ok(false), |value| value.parse());
     value.map_err(|_| r#"must be "true" or "false"; the Gateway publishes no host"#.to_owned())
 }
 
@@ -26,15 +28,24 @@ pub(super) fn public_addresses(
     annotations: &Annotations,
     own: &[GatewayAddress],
 ) -> Result<IngressHost, String> {
-    let Some(text) = annotations.get(PUBLIC_ADDRESSES) else { return Ok(usable(own)) };
+    let Some(text) = annotations.get(PUBLIC_ADDRESSES) else {
+        return Ok(usable(own));
+    };
     if let Some(alias) = alias(text.trim()) {
-        return Ok(IngressHost { alias: Some(alias), ..IngressHost::default() });
+        return Ok(IngressHost {
+            alias: Some(alias),
+            ..IngressHost::default()
+        });
     }
-    let addresses: Option<BTreeSet<_>> = text.split(',').map(|it| unicast(it.trim().parse().ok()?)).collect();
+    let addresses: Option<BTreeSet<_>> = text
+        .split(',')
+        .map(|it| unicast(it.trim().parse().ok()?))
+        .collect();
     match addresses {
-        Some(addresses) if addresses.len() <= MAX_HOST_ADDRESSES => {
-            Ok(IngressHost { addresses, ..IngressHost::default() })
-        }
+        Some(addresses) if addresses.len() <= MAX_HOST_ADDRESSES => Ok(IngressHost {
+            addresses,
+            ..IngressHost::default()
+        }),
         _ => Err(format!(
             "must be 1 to {MAX_HOST_ADDRESSES} unicast IP addresses separated by commas, or one host name; the hosts have no address"
         )),

@@ -6,7 +6,9 @@ use std::num::NonZeroU16;
 
 use agent_ir::{IngressGateway, RouteProtocol};
 use agent_objects::ObjectKey;
-use agent_policy::{Action, Decrypted, Destination, Hostname, HttpHosts, Targets, TcpPort, TlsHost};
+use agent_policy::{
+    Action, Decrypted, Destination, Hostname, HttpHosts, Targets, TcpPort, TlsHost,
+};
 use federation_model::global_host::{IngressHost, IngressHosts, MAX_GLOBAL_HOSTS};
 use federation_model::link::Link;
 use federation_model::{Cluster, ClusterId};
@@ -62,7 +64,10 @@ struct HostRoutes<'a> {
 
 /// The listeners of the Envoys with global hosts.
 pub fn probe_addresses(translation: &Translation) -> BTreeSet<SocketAddr> {
-    resolve(translation).flat_map(|gateway| gateway.envoys.into_values().flatten()).take(MAX_PROBES).collect()
+    resolve(translation)
+        .flat_map(|gateway| gateway.envoys.into_values().flatten())
+        .take(MAX_PROBES)
+        .collect()
 }
 
 /// The hosts of the cluster. At the limit, hosts with a grant of their own come first, and then hosts below a granted wildcard. Within
@@ -71,35 +76,80 @@ pub fn ingress_hosts(translation: &Translation, observed: Observations<'_>) -> I
     let gateways: Vec<_> = resolve(translation).collect();
     let mut hosts: Vec<_> = gateways
         .iter()
-        .flat_map(|it| it.global.hosts.iter().map(move |(host, claim)| (host, claim, it)))
+        .flat_map(|it| {
+            it.global
+                .hosts
+                .iter()
+                .map(move |(host, claim)| (host, claim, it))
+        })
         .collect();
-    if let Some(Cluster { host_grants, ingress_hosts, .. }) = observed.registered {
+    if let Some(Cluster {
+        host_grants,
+        ingress_hosts,
+        ..
+    }) = observed.registered
+    {
         // A host without any grant gets no answers, so it must not keep the place of a granted host.
         hosts.sort_by_cached_key(|&(host, ..)| {
             let has_no_grant = host.find_in(host_grants).is_none();
-            (has_no_grant, !host_grants.contains_key(host), !ingress_hosts.contains_key(host))
+            (
+                has_no_grant,
+                !host_grants.contains_key(host),
+                !ingress_hosts.contains_key(host),
+            )
         });
     }
-    let hosts = hosts.into_iter().take(MAX_GLOBAL_HOSTS).map(|(host, claim, gateway)| {
-        let was_ready = observed.previous.get(host).is_some_and(|it| it.is_ready);
-        let is_ready = gateway.can_serve(claim, was_ready, observed);
-        (host.clone(), IngressHost { is_ready, ..gateway.global.public.clone() })
-    });
+    let hosts = hosts
+        .into_iter()
+        .take(MAX_GLOBAL_HOSTS)
+        .map(|(host, claim, gateway)| {
+            let was_ready = observed.previous.get(host).is_some_and(|it| it.is_ready);
+            let is_ready = gateway.can_serve(claim, was_ready, observed);
+            (
+                host.clone(),
+                IngressHost {
+                    is_ready,
+                    ..gateway.global.public.clone()
+                },
+            )
+        });
     hosts.collect()
 }
 
 fn resolve(translation: &Translation) -> impl Iterator<Item = ResolvedGateway<'_>> {
-    translation.ingresses.global.iter().filter(|global| !global.hosts.is_empty()).filter_map(|global| {
-        let name = &translation.ingresses.gateways.get(&global.key)?.deployment;
-        let deployment = ObjectKey { name: name.as_str().into(), ..global.key.clone() };
-        let ir = translation.ir.ingress(&deployment.to_string())?;
-        let ports = ir.listeners.tcp.iter().filter(|(_, port)| !matches!(port, TcpPort::Tcp(_)));
-        let envoys = ports.map(|(&port, _)| match &global.fixed_envoys {
-            Some(addresses) => (port, addresses.iter().map(|ip| SocketAddr::new(*ip, port.get())).collect()),
-            None => (port, ready_pods(translation, &deployment, port)),
-        });
-        Some(ResolvedGateway { global, ir, envoys: envoys.collect() })
-    })
+    translation
+        .ingresses
+        .global
+        .iter()
+        .filter(|global| !global.hosts.is_empty())
+        .filter_map(|global| {
+            let name = &translation.ingresses.gateways.get(&global.key)?.deployment;
+            let deployment = ObjectKey {
+                name: name.as_str().into(),
+                ..global.key.clone()
+            };
+            let ir = translation.ir.ingress(&deployment.to_string())?;
+            let ports = ir
+                .listeners
+                .tcp
+                .iter()
+                .filter(|(_, port)| !matches!(port, TcpPort::Tcp(_)));
+            let envoys = ports.map(|(&port, _)| match &global.fixed_envoys {
+                Some(addresses) => (
+                    port,
+                    addresses
+                        .iter()
+                        .map(|ip| SocketAddr::new(*ip, port.get()))
+                        .collect(),
+                ),
+                None => (port, ready_pods(translation, &deployment, port)),
+            });
+            Some(ResolvedGateway {
+                global,
+                ir,
+                envoys: envoys.collect(),
+            })
+        })
 }
 
 /// The ready endpoints of the Gateway's Service. An EndpointSlice can name any address, so only pods of its namespace count.
@@ -108,13 +158,26 @@ fn ready_pods(
     service: &ObjectKey,
     port: NonZeroU16,
 ) -> Vec<SocketAddr> {
-    let pods = mesh.pods_without_sidecar.range(ObjectKey { name: "".into(), ..service.clone() }..);
+    let pods = mesh.pods_without_sidecar.range(
+        ObjectKey {
+            name: "".into(),
+            ..service.clone()
+        }..,
+    );
     let pods = pods.take_while(|(key, _)| key.namespace == service.namespace);
     let addresses: BTreeSet<_> = pods.flat_map(|(_, pod)| &pod.addresses).collect();
-    let ports =
-        service.service_id().and_then(|id| mesh.services.get(&id)).into_iter().flat_map(|it| &it.ports);
-    let endpoints = ports.filter(|it| it.port == port).flat_map(|it| &it.endpoints);
-    endpoints.filter(|endpoint| addresses.contains(&endpoint.ip())).copied().collect()
+    let ports = service
+        .service_id()
+        .and_then(|id| mesh.services.get(&id))
+        .into_iter()
+        .flat_map(|it| &it.ports);
+    let endpoints = ports
+        .filter(|it| it.port == port)
+        .flat_map(|it| &it.endpoints);
+    endpoints
+        .filter(|endpoint| addresses.contains(&endpoint.ip()))
+        .copied()
+        .collect()
 }
 
 impl ResolvedGateway<'_> {
@@ -127,15 +190,25 @@ impl ResolvedGateway<'_> {
         };
         let has_endpoint = |&(to, protocol): &(&Destination, RouteProtocol)| {
             self.ir.backend(to, protocol).is_some_and(|backend| {
-                let mut links = backend.port.endpoints().map(|it| observed.links.get(&it.cluster));
-                links.any(|link| link.is_none_or(Link::is_reachable)) || (was_ready && backend.is_waiting())
+                let mut links = backend
+                    .port
+                    .endpoints()
+                    .map(|it| observed.links.get(&it.cluster));
+                links.any(|link| link.is_none_or(Link::is_reachable))
+                    || (was_ready && backend.is_waiting())
             })
         };
-        let ports =
-            self.ir.listeners.tcp.iter().map(|(number, port)| (number, HostRoutes::find(port, &host.name)));
+        let ports = self
+            .ir
+            .listeners
+            .tcp
+            .iter()
+            .map(|(number, port)| (number, HostRoutes::find(port, &host.name)));
         let ports: Vec<_> = ports.collect();
         // A redirect of one path does not make up for a backend without endpoints.
-        let needs_backend = ports.iter().any(|(_, routes)| !routes.destinations.is_empty());
+        let needs_backend = ports
+            .iter()
+            .any(|(_, routes)| !routes.destinations.is_empty());
         // A listener is not in the IR until its certificate is read.
         if was_ready && self.ir.is_waiting && (host.has_invalid_listener || !needs_backend) {
             return self.envoys.is_empty() || self.envoys.values().flatten().any(is_running);
@@ -146,7 +219,10 @@ impl ResolvedGateway<'_> {
         };
         let answering = ports.iter().filter(|(_, routes)| can_answer(routes));
         !host.has_invalid_listener
-            && answering.filter_map(|(port, _)| self.envoys.get(*port)).flatten().any(is_running)
+            && answering
+                .filter_map(|(port, _)| self.envoys.get(*port))
+                .flatten()
+                .any(is_running)
     }
 }
 
@@ -156,10 +232,14 @@ impl<'a> HostRoutes<'a> {
             TcpPort::Http(hosts) => Self::http(hosts, host),
             TcpPort::Tls(hosts) => match most_specific(hosts, host) {
                 Some(TlsHost::Passthrough(targets)) => Self::stream(targets, RouteProtocol::Tls),
-                Some(TlsHost::Terminate { then: Decrypted::Tcp(targets), .. }) => {
-                    Self::stream(targets, RouteProtocol::Tcp)
-                }
-                Some(TlsHost::Terminate { then: Decrypted::Http(hosts), .. }) => Self::http(hosts, host),
+                Some(TlsHost::Terminate {
+                    then: Decrypted::Tcp(targets),
+                    ..
+                }) => Self::stream(targets, RouteProtocol::Tcp),
+                Some(TlsHost::Terminate {
+                    then: Decrypted::Http(hosts),
+                    ..
+                }) => Self::http(hosts, host),
                 Some(TlsHost::Mesh(_)) | None => Self::default(),
             },
             TcpPort::Tcp(_) => Self::default(),
@@ -176,11 +256,16 @@ impl<'a> HostRoutes<'a> {
 
     fn http(hosts: &'a HttpHosts, host: &Hostname) -> Self {
         let mut found = Self::default();
-        for route in most_specific(hosts, host).into_iter().flat_map(|routes| &routes.0) {
+        for route in most_specific(hosts, host)
+            .into_iter()
+            .flat_map(|routes| &routes.0)
+        {
             match &*route.action {
                 Action::Forward(forward) => {
                     let used = forward.to.iter().filter(|it| it.weight > 0);
-                    found.destinations.extend(used.map(|it| Some((it.to.as_ref()?, route.kind.into()))));
+                    found
+                        .destinations
+                        .extend(used.map(|it| Some((it.to.as_ref()?, route.kind.into()))));
                 }
                 // A redirect to the same host, as from HTTP to HTTPS, leads back to this Gateway.
                 Action::Redirect(to) => {

@@ -27,7 +27,8 @@ pub(super) fn of_gateway<'a>(
 ) -> Vec<Binding<'a>> {
     let all = &objects.virtual_services;
     let is_exported = |clients: &Clients| {
-        clients.includes(Some(pods)) || (!semantics.is_istio() && clients.includes(Some(&gateway.namespace)))
+        clients.includes(Some(pods))
+            || (!semantics.is_istio() && clients.includes(Some(&gateway.namespace)))
     };
     let bind = |(key, service): (&'a ObjectKey, &'a Arc<VirtualService>)| {
         let hosts = service.for_gateways.as_ref()?.hosts.as_slice();
@@ -36,13 +37,24 @@ pub(super) fn of_gateway<'a>(
         }
         let service = service.at(gateway)?;
         let at_gateway = |to: &ObjectKey| Some((to.clone(), Arc::new(all.get(to)?.at(gateway)?)));
-        let delegates =
-            service.delegations.iter().filter(|one| all.get(&one.to).is_some_and(|to| to.is_delegate()));
+        let delegates = service
+            .delegations
+            .iter()
+            .filter(|one| all.get(&one.to).is_some_and(|to| to.is_delegate()));
         let delegates = delegates.filter_map(|one| at_gateway(&one.to)).collect();
-        let routes =
-            Arc::new(semantics.complete_routes(with_delegates(key, &service, &delegates).into_owned()));
-        let hosts = hosts.iter().map(|host| completed(host, &key.namespace, semantics)).collect();
-        Some(Binding { key, hosts, routes, service })
+        let routes = Arc::new(
+            semantics.complete_routes(with_delegates(key, &service, &delegates).into_owned()),
+        );
+        let hosts = hosts
+            .iter()
+            .map(|host| completed(host, &key.namespace, semantics))
+            .collect();
+        Some(Binding {
+            key,
+            hosts,
+            routes,
+            service,
+        })
     };
     let mut bindings: Vec<_> = all.iter().filter_map(bind).collect();
     bindings.sort_by(|a, b| (&a.routes.created, a.key).cmp(&(&b.routes.created, b.key)));
@@ -54,7 +66,9 @@ fn completed(host: &Hostname, namespace: &str, semantics: Semantics) -> Hostname
     if !semantics.is_istio() || host.as_str().contains(['.', '*']) {
         return host.clone();
     }
-    format!("{host}.{namespace}.svc.{}", cluster_domain()).try_into().unwrap_or_else(|_| host.clone())
+    format!("{host}.{namespace}.svc.{}", cluster_domain())
+        .try_into()
+        .unwrap_or_else(|_| host.clone())
 }
 
 impl Binding<'_> {
@@ -66,7 +80,9 @@ impl Binding<'_> {
         let can_use = |host: &&ServerHost| host.namespaces.includes(Some(&self.key.namespace));
         let of_server = server.hosts.iter().filter(can_use);
         of_server.flat_map(|of_server| {
-            self.hosts.iter().filter_map(|own| Some((own, of_server.name.common(own)?)))
+            self.hosts
+                .iter()
+                .filter_map(|own| Some((own, of_server.name.common(own)?)))
         })
     }
 }

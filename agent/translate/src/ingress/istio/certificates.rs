@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_objects::source_state::{Reason, Severity};
-use agent_objects::{FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, ServerKind, ServerTls};
+use agent_objects::{
+    FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, ServerKind, ServerTls,
+};
 use agent_policy::{Certificate, ClientCertificates};
 
 use super::GatewayWorkload;
@@ -30,18 +32,39 @@ pub(in crate::ingress) fn references(
     settings: &MeshSettings,
 ) -> ResourceReferences {
     let mut all = ResourceReferences::new();
-    let pairs = workloads
-        .iter()
-        .flat_map(|workload| workload.gateways(objects).map(move |gateway| (workload, gateway)));
+    let pairs = workloads.iter().flat_map(|workload| {
+        workload
+            .gateways(objects)
+            .map(move |gateway| (workload, gateway))
+    });
     for (workload, (key, gateway)) in pairs {
-        let (lookup, servers) = (Lookup { objects, workload, settings }, &gateway.servers);
+        let (lookup, servers) = (
+            Lookup {
+                objects,
+                workload,
+                settings,
+            },
+            &gateway.servers,
+        );
         let of_gateway = |reference| ((&IstioGateway::RESOURCE, key.clone()), reference);
         for server in servers {
-            let (ServerKind::Https(tls) | ServerKind::Tls(tls)) = &server.kind else { continue };
-            let certificates = tls.credentials.iter().flat_map(|name| lookup.secrets(key, name));
+            let (ServerKind::Https(tls) | ServerKind::Tls(tls)) = &server.kind else {
+                continue;
+            };
+            let certificates = tls
+                .credentials
+                .iter()
+                .flat_map(|name| lookup.secrets(key, name));
             all.extend(certificates.map(Reference::Certificate).map(of_gateway));
-            let authorities = tls.clients.iter().flat_map(|(name, _)| lookup.authorities(key, name));
-            all.extend(authorities.map(Reference::SecretAuthorities).map(of_gateway));
+            let authorities = tls
+                .clients
+                .iter()
+                .flat_map(|(name, _)| lookup.authorities(key, name));
+            all.extend(
+                authorities
+                    .map(Reference::SecretAuthorities)
+                    .map(of_gateway),
+            );
         }
     }
     all
@@ -58,22 +81,41 @@ struct Lookup<'a> {
 impl Lookup<'_> {
     /// The Secrets that can be meant, the preferred one first.
     fn secrets(self, gateway: &ObjectKey, name: &str) -> Vec<ObjectKey> {
-        let Self { objects, workload, settings } = self;
+        let Self {
+            objects,
+            workload,
+            settings,
+        } = self;
         let (proxy, grants) = (&workload.key.namespace, Grants(&objects.reference_grants));
-        let user = SecretUser::IstioGateway { namespace: &gateway.namespace, proxy, grants, settings };
-        let namespaces =
-            [proxy].into_iter().chain(workload.reads_gateway_namespace.then_some(&gateway.namespace));
-        let secrets =
-            namespaces.map(|namespace| ObjectKey { namespace: Arc::clone(namespace), name: name.into() });
-        let mut secrets: Vec<_> = secrets.filter(|secret| may_use_secret(user, secret)).collect();
+        let user = SecretUser::IstioGateway {
+            namespace: &gateway.namespace,
+            proxy,
+            grants,
+            settings,
+        };
+        let namespaces = [proxy].into_iter().chain(
+            workload
+                .reads_gateway_namespace
+                .then_some(&gateway.namespace),
+        );
+        let secrets = namespaces.map(|namespace| ObjectKey {
+            namespace: Arc::clone(namespace),
+            name: name.into(),
+        });
+        let mut secrets: Vec<_> = secrets
+            .filter(|secret| may_use_secret(user, secret))
+            .collect();
         secrets.dedup();
         secrets
     }
 
     /// In Istio, CA certificates can have a Secret of their own.
     fn authorities(self, gateway: &ObjectKey, name: &str) -> Vec<ObjectKey> {
-        let mut secrets =
-            [self.secrets(gateway, &format!("{name}-cacert")), self.secrets(gateway, name)].concat();
+        let mut secrets = [
+            self.secrets(gateway, &format!("{name}-cacert")),
+            self.secrets(gateway, name),
+        ]
+        .concat();
         secrets.sort_by_key(|secret| secret.namespace != self.workload.key.namespace);
         secrets
     }
@@ -88,7 +130,11 @@ impl<'a> Certificates<'a> {
     ) -> Self {
         Self {
             contents,
-            lookup: Lookup { objects, workload, settings },
+            lookup: Lookup {
+                objects,
+                workload,
+                settings,
+            },
             used: BTreeMap::new(),
             problems: Vec::new(),
         }
@@ -115,9 +161,20 @@ impl<'a> Certificates<'a> {
                 Err(message) => self.report(server, message),
             }
         }
-        let Some((name, mode)) = &tls.clients else { return (names, None) };
-        match first_valid(&self.contents.secret_authorities, self.lookup.authorities(gateway, name)) {
-            Ok((_, authorities)) => (names, Some(ClientCertificates { authorities, mode: *mode })),
+        let Some((name, mode)) = &tls.clients else {
+            return (names, None);
+        };
+        match first_valid(
+            &self.contents.secret_authorities,
+            self.lookup.authorities(gateway, name),
+        ) {
+            Ok((_, authorities)) => (
+                names,
+                Some(ClientCertificates {
+                    authorities,
+                    mode: *mode,
+                }),
+            ),
             Err(message) => {
                 self.report(server, message);
                 (Vec::new(), None)
@@ -126,13 +183,17 @@ impl<'a> Certificates<'a> {
     }
 
     fn report(&mut self, server: &PlannedServer<'_>, mut message: String) {
-        let Lookup { workload, settings, .. } = self.lookup;
+        let Lookup {
+            workload, settings, ..
+        } = self.lookup;
         if let Some(system) = &settings.ingress_namespace
             && !settings.semantics.is_istio()
         {
             let pods = &workload.key.namespace;
             message += &if settings.is_root(pods) {
-                format!("; a Secret in {pods} needs a ReferenceGrant for Gateways of other namespaces")
+                format!(
+                    "; a Secret in {pods} needs a ReferenceGrant for Gateways of other namespaces"
+                )
             } else {
                 format!(
                     "; a Secret in {system} needs a selector of the chart value ingress.sharedSelectors, and a ReferenceGrant"
@@ -142,7 +203,9 @@ impl<'a> Certificates<'a> {
         self.problems.push(AnalysisFinding {
             kind: &IstioGateway::RESOURCE,
             key: server.gateway.clone(),
-            field: FieldPath::of(&["spec", "servers"]).index(server.position).key("tls"),
+            field: FieldPath::of(&["spec", "servers"])
+                .index(server.position)
+                .key("tls"),
             severity: Severity::Error,
             reason: Reason::InvalidCertificate,
             message,

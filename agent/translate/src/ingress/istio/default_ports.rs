@@ -3,12 +3,20 @@
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_policy::{Decrypted, Destination, HttpHosts, Ingress, PortRoute, Targets, TcpPort, TlsHost};
+use agent_policy::{
+    Decrypted, Destination, HttpHosts, Ingress, PortRoute, Targets, TcpPort, TlsHost,
+};
 
 /// Gives the port of its listener to each destination for which `needs` is true with that port.
-pub(in crate::ingress) fn complete(ingress: &mut Ingress, needs: impl Fn(&Destination, NonZeroU16) -> bool) {
+pub(in crate::ingress) fn complete(
+    ingress: &mut Ingress,
+    needs: impl Fn(&Destination, NonZeroU16) -> bool,
+) {
     for (&number, port) in &mut ingress.tcp {
-        let listener = Listener { number, needs: &|to| to.port.is_none() && needs(to, number) };
+        let listener = Listener {
+            number,
+            needs: &|to| to.port.is_none() && needs(to, number),
+        };
         match port {
             TcpPort::Http(hosts) => listener.http(hosts),
             TcpPort::Tcp(targets) => listener.tcp(targets),
@@ -40,8 +48,15 @@ impl Listener<'_> {
     /// Copies only the rules that change.
     fn http(&self, hosts: &mut HttpHosts) {
         let changes = |rule: &PortRoute| rule.action.destinations().any(self.needs);
-        for rules in hosts.values_mut().filter(|rules| rules.0.iter().any(changes)) {
-            for rule in Arc::make_mut(rules).0.iter_mut().filter(|rule| changes(rule)) {
+        for rules in hosts
+            .values_mut()
+            .filter(|rules| rules.0.iter().any(changes))
+        {
+            for rule in Arc::make_mut(rules)
+                .0
+                .iter_mut()
+                .filter(|rule| changes(rule))
+            {
                 self.set(Arc::make_mut(&mut rule.action).destinations_mut());
             }
         }

@@ -18,14 +18,30 @@ type RoutesByHost<'a> =
     BTreeMap<&'a Hostname, BTreeMap<&'a Hostname, BTreeMap<&'a ObjectKey, ServiceRoutes>>>;
 
 /// The HTTP routes for servers on the same port.
-pub(super) fn of_servers(servers: &[Bound<'_>], port: NonZeroU16, semantics: Semantics) -> HttpHosts {
-    let mut hosts = if semantics.is_istio() { by_age(servers) } else { by_precedence(servers, port) };
+pub(super) fn of_servers(
+    servers: &[Bound<'_>],
+    port: NonZeroU16,
+    semantics: Semantics,
+) -> HttpHosts {
+    let mut hosts = if semantics.is_istio() {
+        by_age(servers)
+    } else {
+        by_precedence(servers, port)
+    };
     let mut redirected = BTreeMap::new();
-    for Bound { server, bindings, .. } in servers {
+    for Bound {
+        server, bindings, ..
+    } in servers
+    {
         if server.server.kind == (ServerKind::Http { redirect: true }) {
             let own = server.server.hosts.iter().map(|host| &host.name);
-            let common = bindings.iter().flat_map(|binding| binding.common(server.server));
-            redirected.extend(own.chain(common.map(|(_, host)| host)).map(|host| (host, server.gateway)));
+            let common = bindings
+                .iter()
+                .flat_map(|binding| binding.common(server.server));
+            redirected.extend(
+                own.chain(common.map(|(_, host)| host))
+                    .map(|host| (host, server.gateway)),
+            );
         }
     }
     for (host, gateway) in redirected {
@@ -38,18 +54,30 @@ pub(super) fn of_servers(servers: &[Bound<'_>], port: NonZeroU16, semantics: Sem
 /// The VirtualServices with the most specific host apply together.
 fn by_precedence(servers: &[Bound<'_>], port: NonZeroU16) -> HttpHosts {
     let mut resources = RoutesByHost::new();
-    for Bound { server, bindings, .. } in servers {
+    for Bound {
+        server, bindings, ..
+    } in servers
+    {
         for binding in *bindings {
             for (own, host) in binding.common(server.server) {
                 let of_host = resources.entry(host).or_default().entry(own).or_default();
-                of_host.entry(binding.key).or_insert_with(|| resource(binding));
+                of_host
+                    .entry(binding.key)
+                    .or_insert_with(|| resource(binding));
             }
         }
     }
     let rules = |(host, by_own): (&Hostname, BTreeMap<_, BTreeMap<_, ServiceRoutes>>)| {
         let resources = host.covering().find_map(|own| by_own.get(&own));
-        let resources: Vec<_> = resources.into_iter().flat_map(BTreeMap::values).cloned().collect();
-        (host.clone(), Arc::new(merge(&resources, port, Client::UNKNOWN)))
+        let resources: Vec<_> = resources
+            .into_iter()
+            .flat_map(BTreeMap::values)
+            .cloned()
+            .collect();
+        (
+            host.clone(),
+            Arc::new(merge(&resources, port, Client::UNKNOWN)),
+        )
     };
     resources.into_iter().map(rules).collect()
 }
@@ -58,12 +86,18 @@ fn by_precedence(servers: &[Bound<'_>], port: NonZeroU16) -> HttpHosts {
 fn by_age(servers: &[Bound<'_>]) -> HttpHosts {
     let mut hosts = BTreeMap::<&Hostname, (Vec<PortRoute>, Option<PortRoute>)>::new();
     let mut added = BTreeSet::new();
-    for Bound { server, bindings, pods } in servers {
+    for Bound {
+        server,
+        bindings,
+        pods,
+    } in servers
+    {
         let port = server.server.port;
         for binding in *bindings {
             let common = binding.common(server.server).map(|(_, host)| host);
-            let common: Vec<_> =
-                common.filter(|host| added.insert((*host, server.gateway, port, binding.key))).collect();
+            let common: Vec<_> = common
+                .filter(|host| added.insert((*host, server.gateway, port, binding.key)))
+                .collect();
             if common.is_empty() {
                 continue;
             }
@@ -78,7 +112,10 @@ fn by_age(servers: &[Bound<'_>]) -> HttpHosts {
         }
     }
     let rules = |(host, (first, last)): (&Hostname, (Vec<PortRoute>, Option<PortRoute>))| {
-        (host.clone(), Arc::new(PortRoutes(first.into_iter().chain(last).collect())))
+        (
+            host.clone(),
+            Arc::new(PortRoutes(first.into_iter().chain(last).collect())),
+        )
     };
     hosts.into_iter().map(rules).collect()
 }
@@ -91,11 +128,19 @@ fn matches_all(matching: &HttpMatch) -> bool {
         Some(_) => false,
     };
     has_all_paths
-        && HttpMatch { path: None, ignore_path_case: false, ..matching.clone() } == HttpMatch::default()
+        && HttpMatch {
+            path: None,
+            ignore_path_case: false,
+            ..matching.clone()
+        } == HttpMatch::default()
 }
 
 fn resource(binding: &Binding<'_>) -> ServiceRoutes {
-    ServiceRoutes::new(RouteKind::VirtualService, binding.key, Arc::clone(&binding.routes))
+    ServiceRoutes::new(
+        RouteKind::VirtualService,
+        binding.key,
+        Arc::clone(&binding.routes),
+    )
 }
 
 /// The rules whose conditions on pods `client` fulfills, without these conditions.
@@ -114,19 +159,29 @@ fn redirect(gateway: &ObjectKey, semantics: Semantics) -> PortRoute {
     let redirect = Redirect {
         scheme: Some("https".to_owned()),
         host: None,
-        port: if semantics.is_istio() { RedirectPort::Keep } else { RedirectPort::OfScheme },
+        port: if semantics.is_istio() {
+            RedirectPort::Keep
+        } else {
+            RedirectPort::OfScheme
+        },
         path: None,
         status: 301,
         headers: Default::default(),
     };
-    let is_plaintext = ("x-forwarded-proto".to_owned(), ValueMatch::IsNot(Text::Exact("https".to_owned())));
+    let is_plaintext = (
+        "x-forwarded-proto".to_owned(),
+        ValueMatch::IsNot(Text::Exact("https".to_owned())),
+    );
     PortRoute {
         source: format!("Gateway {gateway}").into(),
         resource: Source::new("Gateway", gateway),
         kind: RouteKind::VirtualService,
         clients: Clients::All,
         replaces_others: false,
-        matching: HttpMatch { headers: vec![is_plaintext], ..HttpMatch::default() },
+        matching: HttpMatch {
+            headers: vec![is_plaintext],
+            ..HttpMatch::default()
+        },
         action: Arc::new(Action::Redirect(redirect)),
     }
 }

@@ -34,9 +34,10 @@ impl Family {
     fn classify(server: &Server) -> Self {
         match server.kind {
             ServerKind::Http { .. } => Self::Http,
-            ServerKind::Https(_) | ServerKind::Tls(_) | ServerKind::Passthrough | ServerKind::Mesh { .. } => {
-                Self::Tls
-            }
+            ServerKind::Https(_)
+            | ServerKind::Tls(_)
+            | ServerKind::Passthrough
+            | ServerKind::Mesh { .. } => Self::Tls,
             ServerKind::Tcp => Self::Tcp,
         }
     }
@@ -53,9 +54,14 @@ pub(crate) fn by_selector<'a>(
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (key, gateway) in gateways {
         let namespace = (!super::is_shared(key, gateway, settings)).then_some(&key.namespace);
-        groups.entry((namespace, gateway_labels(&gateway.selector))).or_default().push((key, gateway));
+        groups
+            .entry((namespace, gateway_labels(&gateway.selector)))
+            .or_default()
+            .push((key, gateway));
     }
-    groups.into_values().flat_map(|gateways| plan(gateways, |port| port))
+    groups
+        .into_values()
+        .flat_map(|gateways| plan(gateways, |port| port))
 }
 
 /// The servers of Gateways that share Envoys, which listen on `target` ports. If two conflict, that of the older Gateway is used.
@@ -69,13 +75,20 @@ pub(super) fn plan<'a>(
     for (key, gateway) in gateways {
         for (position, server) in gateway.servers.iter().enumerate() {
             let family = Family::classify(server);
-            let (first, hosts) = used.entry(target(server.port)).or_insert_with(|| (family, BTreeMap::new()));
+            let (first, hosts) = used
+                .entry(target(server.port))
+                .or_insert_with(|| (family, BTreeMap::new()));
             let names = server.hosts.iter().map(|host| &host.name);
             let conflict = conflict(server.port, (*first, hosts), family, names.clone());
             if conflict.is_none() {
                 hosts.extend(names.map(|name| (name, key)));
             }
-            all.push(PlannedServer { gateway: key, position, server, conflict });
+            all.push(PlannedServer {
+                gateway: key,
+                position,
+                server,
+                conflict,
+            });
         }
     }
     all
@@ -106,14 +119,18 @@ fn conflict<'a>(
 ) -> Option<String> {
     let other = hosts.values().next()?;
     if first != family {
-        return Some(format!("Gateway {other} uses the port {port} with another protocol"));
+        return Some(format!(
+            "Gateway {other} uses the port {port} with another protocol"
+        ));
     }
     match family {
         Family::Http => None,
         Family::Tcp => Some(format!("Gateway {other} uses the port {port} already")),
         Family::Tls => names.find_map(|name| {
             let other = hosts.get(name)?;
-            Some(format!("Gateway {other} has a server for {name} on port {port} already"))
+            Some(format!(
+                "Gateway {other} has a server for {name} on port {port} already"
+            ))
         }),
     }
 }

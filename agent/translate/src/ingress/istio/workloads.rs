@@ -15,8 +15,11 @@ use crate::cluster::{MeshObjects, MeshPod};
 use crate::ingress::deployment::{self, PlannedGateway};
 
 /// Labels that differ between the pods of one workload.
-const REVISION_LABELS: [&str; 3] =
-    ["pod-template-hash", "controller-revision-hash", "pod-template-generation"];
+const REVISION_LABELS: [&str; 3] = [
+    "pod-template-hash",
+    "controller-revision-hash",
+    "pod-template-generation",
+];
 
 /// Gateway pods with the same configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -38,11 +41,16 @@ impl GatewayWorkload {
         &self,
         objects: &'a LocalObjects,
     ) -> impl Iterator<Item = (&'a ObjectKey, &'a Arc<IstioGateway>)> {
-        self.planned.sources.iter().filter_map(|(_, key)| objects.istio_gateways.get_key_value(key))
+        self.planned
+            .sources
+            .iter()
+            .filter_map(|(_, key)| objects.istio_gateways.get_key_value(key))
     }
 
     fn serve(&mut self, gateway: &ObjectKey) {
-        self.planned.sources.insert((&IstioGateway::RESOURCE, gateway.clone()));
+        self.planned
+            .sources
+            .insert((&IstioGateway::RESOURCE, gateway.clone()));
     }
 
     /// Adds the Gateways whose selector matches its labels. With the default semantics, only pods in a root namespace serve the Gateways
@@ -70,7 +78,11 @@ pub(crate) fn is_shared(key: &ObjectKey, gateway: &IstioGateway, settings: &Mesh
     let selector = gateway_labels(&gateway.selector);
     settings.semantics.is_istio()
         || settings.is_root(&key.namespace)
-        || settings.ingress.shared_selectors.iter().any(|shared| gateway_labels(shared) == selector)
+        || settings
+            .ingress
+            .shared_selectors
+            .iter()
+            .any(|shared| gateway_labels(shared) == selector)
 }
 
 /// The pods of users, and those that the agent runs: with Istio's semantics the declared ones, otherwise some for each selector.
@@ -83,15 +95,20 @@ pub fn workloads(
     let select = |workload: GatewayWorkload| workload.selected_by(objects, settings);
     let mut all: Vec<_> = of_users(mesh, settings).into_iter().map(select).collect();
     let managed: Vec<_> = if settings.semantics.is_istio() {
-        settings.ingress.gateways.iter().map(|gateway| select(declared(gateway, settings))).collect()
+        settings
+            .ingress
+            .gateways
+            .iter()
+            .map(|gateway| select(declared(gateway, settings)))
+            .collect()
     } else {
         for_selectors(objects, &all, settings, system)
     };
     let taken: BTreeSet<_> = all.iter().map(|workload| workload.key.clone()).collect();
     all.extend(
-        managed
-            .into_iter()
-            .filter(|workload| !workload.planned.sources.is_empty() && !taken.contains(&workload.key)),
+        managed.into_iter().filter(|workload| {
+            !workload.planned.sources.is_empty() && !taken.contains(&workload.key)
+        }),
     );
     all
 }
@@ -102,17 +119,29 @@ fn for_selectors(
     settings: &MeshSettings,
     system: &Namespace,
 ) -> Vec<GatewayWorkload> {
-    let served: BTreeSet<_> =
-        of_users.iter().flat_map(|workload| &workload.planned.sources).map(|(_, key)| key).collect();
+    let served: BTreeSet<_> = of_users
+        .iter()
+        .flat_map(|workload| &workload.planned.sources)
+        .map(|(_, key)| key)
+        .collect();
     let mut all = BTreeMap::new();
-    for (key, gateway) in objects.istio_gateways.iter().filter(|(_, gateway)| !gateway.selector.is_empty()) {
+    for (key, gateway) in objects
+        .istio_gateways
+        .iter()
+        .filter(|(_, gateway)| !gateway.selector.is_empty())
+    {
         let namespace = match is_shared(key, gateway, settings) {
             true => system.as_str().into(),
             false if served.contains(key) => continue,
             false => Arc::clone(&key.namespace),
         };
-        let pods = ObjectKey { namespace, name: gateway_labels(&gateway.selector).into() };
-        all.entry(pods).or_insert_with_key(|pods| for_selector(pods, &settings.ingress)).serve(key);
+        let pods = ObjectKey {
+            namespace,
+            name: gateway_labels(&gateway.selector).into(),
+        };
+        all.entry(pods)
+            .or_insert_with_key(|pods| for_selector(pods, &settings.ingress))
+            .serve(key);
     }
     all.into_values().collect()
 }
@@ -129,11 +158,19 @@ fn for_selector(key: &ObjectKey, exposure: &Exposure) -> GatewayWorkload {
     }
 }
 
-fn declared(gateway: &DeclaredGateway, MeshSettings { ingress, .. }: &MeshSettings) -> GatewayWorkload {
-    let (key, ports) = (key(&gateway.namespace, gateway.name.as_str()), ingress.ports_of(gateway));
+fn declared(
+    gateway: &DeclaredGateway,
+    MeshSettings { ingress, .. }: &MeshSettings,
+) -> GatewayWorkload {
+    let (key, ports) = (
+        key(&gateway.namespace, gateway.name.as_str()),
+        ingress.ports_of(gateway),
+    );
     let target_ports = ports.iter().map(|it| (it.port, it.target())).collect();
     let mut labels = gateway.labels.clone();
-    labels.entry("app".to_owned()).or_insert_with(|| gateway.name.to_string());
+    labels
+        .entry("app".to_owned())
+        .or_insert_with(|| gateway.name.to_string());
     let pods = GatewayPods {
         account: format!("{}-service-account", gateway.name),
         labels: labels.clone(),
@@ -153,7 +190,9 @@ fn declared(gateway: &DeclaredGateway, MeshSettings { ingress, .. }: &MeshSettin
 fn of_users(mesh: &MeshObjects, settings: &MeshSettings) -> Vec<GatewayWorkload> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (key, pod) in &mesh.pods_without_sidecar {
-        let Some(topology) = pod.gateway else { continue };
+        let Some(topology) = pod.gateway else {
+            continue;
+        };
         let mut labels = pod.labels.as_ref().clone();
         labels.retain(|name, _| !REVISION_LABELS.contains(&name.as_str()));
         groups
@@ -162,21 +201,28 @@ fn of_users(mesh: &MeshObjects, settings: &MeshSettings) -> Vec<GatewayWorkload>
             .push((key, pod.as_ref()));
     }
     let mut versions = BTreeMap::new();
-    let workloads = groups.into_iter().map(|((namespace, name, labels, topology), pods)| {
-        // During a rollout, the pods of a Deployment can differ.
-        let name = match *versions.entry((namespace, name)).and_modify(|count| *count += 1).or_insert(1) {
-            1 => name.clone(),
-            version => format!("{name}_{version}"),
-        };
-        let members = GatewayMembers::Pods(pods.iter().map(|(key, _)| key.to_string()).collect());
-        GatewayWorkload {
-            key: key(namespace, &name),
-            planned: PlannedGateway::new(name, members, GatewayTarget::with_labels(labels)),
-            reads_gateway_namespace: !settings.semantics.is_istio(),
-            target_ports: target_ports(mesh, namespace, &pods),
-            topology: deployment::topology(topology, &settings.ingress),
-        }
-    });
+    let workloads = groups
+        .into_iter()
+        .map(|((namespace, name, labels, topology), pods)| {
+            // During a rollout, the pods of a Deployment can differ.
+            let name = match *versions
+                .entry((namespace, name))
+                .and_modify(|count| *count += 1)
+                .or_insert(1)
+            {
+                1 => name.clone(),
+                version => format!("{name}_{version}"),
+            };
+            let members =
+                GatewayMembers::Pods(pods.iter().map(|(key, _)| key.to_string()).collect());
+            GatewayWorkload {
+                key: key(namespace, &name),
+                planned: PlannedGateway::new(name, members, GatewayTarget::with_labels(labels)),
+                reads_gateway_namespace: !settings.semantics.is_istio(),
+                target_ports: target_ports(mesh, namespace, &pods),
+                topology: deployment::topology(topology, &settings.ingress),
+            }
+        });
     workloads.collect()
 }
 
@@ -194,13 +240,19 @@ fn target_ports(
         .filter(|(id, _)| id.namespace == *namespace)
         .flat_map(|(_, service)| &service.ports);
     let served = ports.filter_map(|port| {
-        let endpoint =
-            port.endpoints.iter().chain(&port.unready).find(|endpoint| addresses.contains(&endpoint.ip()))?;
+        let endpoint = port
+            .endpoints
+            .iter()
+            .chain(&port.unready)
+            .find(|endpoint| addresses.contains(&endpoint.ip()))?;
         Some((port.port, endpoint.port().try_into().ok()?))
     });
     served.collect()
 }
 
 fn key(namespace: &Namespace, deployment: &str) -> ObjectKey {
-    ObjectKey { namespace: namespace.as_str().into(), name: format!("app={deployment}").into() }
+    ObjectKey {
+        namespace: namespace.as_str().into(),
+        name: format!("app={deployment}").into(),
+    }
 }

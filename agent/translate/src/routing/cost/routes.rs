@@ -22,18 +22,30 @@ pub(super) struct GatewayHosts<'a>(BTreeMap<(&'a str, ObjectKey, Hostname), usiz
 
 impl<'a> GatewayHosts<'a> {
     pub(super) fn new(objects: &'a LocalObjects) -> Self {
-        let http = objects.http_routes.iter().map(|(key, it)| (key, &it.gateways, &it.hostnames));
-        let grpc = objects.grpc_routes.iter().map(|(key, it)| (key, &it.gateways, &it.hostnames));
+        let http = objects
+            .http_routes
+            .iter()
+            .map(|(key, it)| (key, &it.gateways, &it.hostnames));
+        let grpc = objects
+            .grpc_routes
+            .iter()
+            .map(|(key, it)| (key, &it.gateways, &it.hostnames));
         let mut hosts = BTreeSet::new();
         for (key, parents, names) in http.chain(grpc) {
             for parent in parents {
-                hosts.extend(names.iter().map(|host| (entry_key(key, parent), host, &*key.namespace)));
+                hosts.extend(
+                    names
+                        .iter()
+                        .map(|host| (entry_key(key, parent), host, &*key.namespace)),
+                );
             }
         }
         let mut all = Self::default();
         for (parent, host, namespace) in hosts {
             for wildcard in host.covering().filter(|name| name != host) {
-                *all.0.entry((namespace, parent.clone(), wildcard)).or_default() += 1;
+                *all.0
+                    .entry((namespace, parent.clone(), wildcard))
+                    .or_default() += 1;
             }
         }
         all
@@ -41,7 +53,11 @@ impl<'a> GatewayHosts<'a> {
 
     /// The host itself, and the more specific ones of the namespace. The Gateway limits the copies for hosts of other namespaces.
     fn copies(&self, parent: &ObjectKey, host: &Hostname, namespace: &str) -> usize {
-        1 + self.0.get(&(namespace, parent.clone(), host.clone())).copied().unwrap_or_default()
+        1 + self
+            .0
+            .get(&(namespace, parent.clone(), host.clone()))
+            .copied()
+            .unwrap_or_default()
     }
 }
 
@@ -61,7 +77,10 @@ fn matches(rule: &HttpRule) -> usize {
 /// One copy of a rule for these clients.
 fn rule(rule: &HttpRule, clients: &Clients) -> usize {
     let route = 3 + size(serde_json::to_vec(&(&rule.name, &rule.action, clients)));
-    sum([product([matches(rule), route]), size(serde_json::to_vec(&rule.matches))])
+    sum([
+        product([matches(rule), route]),
+        size(serde_json::to_vec(&rule.matches)),
+    ])
 }
 
 /// One copy of all rules.
@@ -72,10 +91,22 @@ pub(crate) fn rules(routes: &HttpRoutes) -> usize {
 impl Targets<'_> {
     /// The ports of the services for which sidecars follow the routes.
     fn parent_ports(&self, key: &ObjectKey, routes: &HttpRoutes) -> usize {
-        let local: Vec<_> = routes.parents.iter().map(|parent| self.service_ports(key, parent)).collect();
-        let implied = if self.settings.semantics.is_istio() { sum(local.iter().copied()) } else { 0 };
+        let local: Vec<_> = routes
+            .parents
+            .iter()
+            .map(|parent| self.service_ports(key, parent))
+            .collect();
+        let implied = if self.settings.semantics.is_istio() {
+            sum(local.iter().copied())
+        } else {
+            0
+        };
         sum(routes.parents.iter().zip(local).map(|(parent, local)| {
-            let name = parent.service.external_id().map(|id| Domain::External.host(&id)).unwrap_or_default();
+            let name = parent
+                .service
+                .external_id()
+                .map(|id| Domain::External.host(&id))
+                .unwrap_or_default();
             let entries = self.entries(&name, &key.namespace);
             let external = entries.map(|(size, hosts)| hosts * size.entry.ports.len().max(1));
             match sum(external.chain([local])) {
@@ -88,13 +119,18 @@ impl Targets<'_> {
     /// The ports of the local and imported services that a parent names, or that its wildcard includes.
     fn service_ports(&self, key: &ObjectKey, parent: &Parent) -> usize {
         let named = self.services(&parent.service, &key.namespace).into_iter();
-        let covered = parent.service.service_wildcard().and_then(|wildcard| self.covered.get(&wildcard));
+        let covered = parent
+            .service
+            .service_wildcard()
+            .and_then(|wildcard| self.covered.get(&wildcard));
         let covered = covered
             .into_iter()
             .flatten()
             .filter(|(_, id)| self.counts(id.namespace.as_str(), &key.namespace))
             .filter_map(|service| self.services.get(service).copied());
-        sum(named.chain(covered).map(|(ports, _)| parent.port.map_or(ports, |_| 1)))
+        sum(named
+            .chain(covered)
+            .map(|(ports, _)| parent.port.map_or(ports, |_| 1)))
     }
 
     pub(in crate::routing) fn virtual_service(
@@ -105,24 +141,40 @@ impl Targets<'_> {
         let mut cost = ServiceCost::default();
         let ports = self.parent_ports(key, &service.routes);
         self.add_copies(key, service, None, ports, &mut cost);
-        let clients =
-            service.tcp.iter().map(|tcp| &tcp.client).chain(service.tls.iter().map(|tls| &tls.client));
+        let clients = service
+            .tcp
+            .iter()
+            .map(|tcp| &tcp.client)
+            .chain(service.tls.iter().map(|tls| &tls.client));
         let labels: BTreeSet<_> = clients.flat_map(|client| &client.labels).collect();
         if !labels.is_empty() {
             let of_labels = product([labels.len(), CLIENT_LABEL]);
             cost.rules = sum([cost.rules, product([ports, PORT_WITH_LABELS]), of_labels]);
         }
-        let bound =
-            service.for_gateways.iter().flat_map(|own| own.names.iter().map(|name| (name, &own.hosts)));
+        let bound = service
+            .for_gateways
+            .iter()
+            .flat_map(|own| own.names.iter().map(|name| (name, &own.hosts)));
         for (name, hosts) in bound {
-            let Some((gateway, service)) = self.objects.istio_gateways.get(name).zip(service.at(name)) else {
+            let Some((gateway, service)) =
+                self.objects.istio_gateways.get(name).zip(service.at(name))
+            else {
                 continue;
             };
             let servers = &gateway.servers;
-            let ports = servers.iter().map(|server| server.port).collect::<BTreeSet<_>>().len();
+            let ports = servers
+                .iter()
+                .map(|server| server.port)
+                .collect::<BTreeSet<_>>()
+                .len();
             let of_servers = servers.iter().map(|server| server.hosts.len()).sum();
-            let copies =
-                hosts.iter().map(|host| if host.as_str().starts_with('*') { of_servers } else { ports });
+            let copies = hosts.iter().map(|host| {
+                if host.as_str().starts_with('*') {
+                    of_servers
+                } else {
+                    ports
+                }
+            });
             self.add_copies(key, &service, Some(name), sum(copies), &mut cost);
         }
         cost
@@ -139,19 +191,39 @@ impl Targets<'_> {
     ) {
         let clients = &service.routes.clients;
         let tls = service.tls.iter().map(|tls| {
-            let client = if tls.client.is_any() { 0 } else { size(serde_json::to_vec(&tls.client)) };
-            product([tls.hosts.len(), 3 + client + size(serde_json::to_vec(&(&tls.to, clients)))])
+            let client = if tls.client.is_any() {
+                0
+            } else {
+                size(serde_json::to_vec(&tls.client))
+            };
+            product([
+                tls.hosts.len(),
+                3 + client + size(serde_json::to_vec(&(&tls.to, clients))),
+            ])
         });
-        let tcp = service.tcp.iter().map(|tcp| 3 + size(serde_json::to_vec(&(tcp, clients))));
+        let tcp = service
+            .tcp
+            .iter()
+            .map(|tcp| 3 + size(serde_json::to_vec(&(tcp, clients))));
         let own = sum(tls.chain(tcp).chain([BACKEND, rules(&service.routes)]));
-        let usable = service.delegations.iter().zip(delegates(key, service, &self.objects.virtual_services));
+        let usable =
+            service
+                .delegations
+                .iter()
+                .zip(delegates(key, service, &self.objects.virtual_services));
         cost.rules = sum([cost.rules, product([own, copies])]);
         for (delegation, delegate) in usable {
             let Ok(delegate) = delegate else { continue };
             let at_gateway = gateway.and_then(|gateway| delegate.at(gateway));
             let routes = &at_gateway.as_ref().unwrap_or(delegate).routes;
-            let inherited = product([rule(&delegation.rule, clients), sum(routes.rules.iter().map(matches))]);
-            let combined = sum([product([matches(&delegation.rule), rules(routes)]), inherited]);
+            let inherited = product([
+                rule(&delegation.rule, clients),
+                sum(routes.rules.iter().map(matches)),
+            ]);
+            let combined = sum([
+                product([matches(&delegation.rule), rules(routes)]),
+                inherited,
+            ]);
             let total = if delegation.to.namespace == key.namespace {
                 &mut cost.rules
             } else {
@@ -169,18 +241,30 @@ impl Targets<'_> {
         [gateways, entries]: [&[ParentRef]; 2],
         hostnames: &[Hostname],
     ) -> usize {
-        let at_gateways = gateways.iter().map(|parent| self.listener_hosts(key, parent, hostnames));
-        let copies = sum(at_gateways.chain([self.entry_ports(key, entries), self.parent_ports(key, routes)]));
+        let at_gateways = gateways
+            .iter()
+            .map(|parent| self.listener_hosts(key, parent, hostnames));
+        let copies = sum(at_gateways.chain([
+            self.entry_ports(key, entries),
+            self.parent_ports(key, routes),
+        ]));
         product([sum([BACKEND, rules(routes)]), copies])
     }
 
     /// A TLSRoute, a TCPRoute or a UDPRoute. Each of its hosts has a filter chain with a copy of its backends.
     pub(in crate::routing) fn stream_route(&self, key: &ObjectKey, route: &StreamRoute) -> usize {
-        let at_gateways =
-            route.parents.iter().map(|parent| self.listener_hosts(key, parent, &route.hostnames));
-        let at_sidecars =
-            product([self.entry_ports(key, &route.service_entries), route.hostnames.len().max(1)]);
-        product([BACKEND + size(serde_json::to_vec(&route.to)), sum(at_gateways.chain([at_sidecars]))])
+        let at_gateways = route
+            .parents
+            .iter()
+            .map(|parent| self.listener_hosts(key, parent, &route.hostnames));
+        let at_sidecars = product([
+            self.entry_ports(key, &route.service_entries),
+            route.hostnames.len().max(1),
+        ]);
+        product([
+            BACKEND + size(serde_json::to_vec(&route.to)),
+            sum(at_gateways.chain([at_sidecars])),
+        ])
     }
 
     /// The ports of all hosts of the ServiceEntries that are the parents of a route.
@@ -196,22 +280,43 @@ impl Targets<'_> {
     }
 
     /// The hosts of a route, at each listener that a parent reference selects.
-    fn listener_hosts(&self, route: &ObjectKey, parent: &ParentRef, hostnames: &[Hostname]) -> usize {
+    fn listener_hosts(
+        &self,
+        route: &ObjectKey,
+        parent: &ParentRef,
+        hostnames: &[Hostname],
+    ) -> usize {
         let (key, any) = (entry_key(route, parent), [Hostname::any()]);
         let listeners = if parent.kind.as_deref() == Some("ListenerSet") {
-            self.objects.listener_sets.get(&key).map(|set| &set.spec.listeners)
+            self.objects
+                .listener_sets
+                .get(&key)
+                .map(|set| &set.spec.listeners)
         } else {
-            self.objects.gateways.get(&key).map(|gateway| &gateway.spec.listeners)
+            self.objects
+                .gateways
+                .get(&key)
+                .map(|gateway| &gateway.spec.listeners)
         };
         let selected = listeners.into_iter().flatten().filter(|listener| {
-            parent.section_name.as_ref().is_none_or(|name| *name == listener.name)
+            parent
+                .section_name
+                .as_ref()
+                .is_none_or(|name| *name == listener.name)
                 && parent.port.is_none_or(|port| port == listener.port)
         });
-        let hostnames = if hostnames.is_empty() { any.as_slice() } else { hostnames };
-        let hosts = selected.flat_map(|listener| {
+        let hostnames = if hostnames.is_empty() {
+            any.as_slice()
+        } else {
             hostnames
-                .iter()
-                .filter_map(|host| listener.hostname.as_ref().map_or(Some(host), |own| own.common(host)))
+        };
+        let hosts = selected.flat_map(|listener| {
+            hostnames.iter().filter_map(|host| {
+                listener
+                    .hostname
+                    .as_ref()
+                    .map_or(Some(host), |own| own.common(host))
+            })
         });
         sum(hosts.map(|host| self.gateway_hosts.copies(&key, host, &route.namespace)))
     }

@@ -14,7 +14,10 @@ fn table(documents: &[(&str, Value)]) -> Table<VirtualService> {
         let (namespace, name) = key.split_once('/').unwrap();
         let object = json!({ "metadata": { "namespace": namespace, "name": name }, "spec": spec });
         let document = Document::from_value(&object).unwrap();
-        (document.key().clone(), Arc::new(VirtualService::decode(&document).unwrap()))
+        (
+            document.key().clone(),
+            Arc::new(VirtualService::decode(&document).unwrap()),
+        )
     };
     documents.iter().map(decode).collect()
 }
@@ -29,7 +32,8 @@ fn answer(status: u16, conditions: &Value) -> Value {
 
 #[test]
 fn request_must_match_both_resources() {
-    let delegate = |conditions: Value| json!({ "match": conditions, "delegate": { "name": "api" } });
+    let delegate =
+        |conditions: Value| json!({ "match": conditions, "delegate": { "name": "api" } });
     let table = table(&[
         (
             "shop/web",
@@ -58,16 +62,27 @@ fn request_must_match_both_resources() {
         ("GET", "/api/v1", &["a"], 299),
         ("GET", "/other", &["a", "b"], 299),
     ] {
-        let headers = headers.iter().map(|name| ((*name).to_owned(), "1".to_owned())).collect();
-        let request =
-            Request { method: method.to_owned(), path: path.to_owned(), headers, ..Request::default() };
+        let headers = headers
+            .iter()
+            .map(|name| ((*name).to_owned(), "1".to_owned()))
+            .collect();
+        let request = Request {
+            method: method.to_owned(),
+            path: path.to_owned(),
+            headers,
+            ..Request::default()
+        };
         let matches = |rule: &&HttpRule| {
             rule.matches.is_empty() || rule.matches.iter().any(|one| one.matches(&request))
         };
         let action = &routes.rules.iter().find(matches).unwrap().action;
         assert_eq!(
             *action,
-            Action::Respond { status: expected, body: String::new(), headers: Default::default() },
+            Action::Respond {
+                status: expected,
+                body: String::new(),
+                headers: Default::default()
+            },
             "{request:?}"
         );
     }
@@ -97,39 +112,75 @@ fn delegate_without_settings_has_those_of_the_other_resource() {
     let found = routes.rules.iter().map(|rule| match &rule.action {
         Action::Forward(forward) => {
             assert!(forward.path.is_some() && forward.retries.is_some());
-            assert_eq!(forward.to[0].to.as_ref().unwrap().service.to_string(), "db.infra", "not in shop");
-            (rule.name.as_deref().unwrap(), forward.timeout.unwrap(), forward.request.set[0].0.as_str())
+            assert_eq!(
+                forward.to[0].to.as_ref().unwrap().service.to_string(),
+                "db.infra",
+                "not in shop"
+            );
+            (
+                rule.name.as_deref().unwrap(),
+                forward.timeout.unwrap(),
+                forward.request.set[0].0.as_str(),
+            )
         }
         other => panic!("{other:?}"),
     });
     let second = Duration::from_secs(1);
-    assert_eq!(found.collect::<Vec<_>>(), [("root-one", second, "b"), ("root", 2 * second, "a")]);
+    assert_eq!(
+        found.collect::<Vec<_>>(),
+        [("root-one", second, "b"), ("root", 2 * second, "a")]
+    );
 }
 
 #[test]
 fn unusable_delegates_are_left_out() {
     let http = json!([answer(200, &json!([]))]);
-    let many = json!(vec![answer(200, &json!(vec![json!({ "port": 80 }); 100])); 50]);
-    let delegate =
-        |name: &str, conditions: Value| json!({ "match": conditions, "delegate": { "name": name } });
+    let many = json!(vec![
+        answer(200, &json!(vec![json!({ "port": 80 }); 100]));
+        50
+    ]);
+    let delegate = |name: &str, conditions: Value| json!({ "match": conditions, "delegate": { "name": name } });
     for (spec, expected) in [
         (json!({ "http": http }), None),
         (json!({ "http": http, "exportTo": ["*"] }), None),
-        (json!({ "http": http, "exportTo": ["infra"] }), Some("exportTo of VirtualService shop/api")),
-        (json!({ "http": http, "hosts": ["db"] }), Some("VirtualService shop/api has hosts")),
-        (json!({ "http": [delegate("web", json!([]))] }), Some("VirtualService shop/api delegates too")),
-        (json!({ "http": many }), Some("the delegates add more than 5000 matches")),
+        (
+            json!({ "http": http, "exportTo": ["infra"] }),
+            Some("exportTo of VirtualService shop/api"),
+        ),
+        (
+            json!({ "http": http, "hosts": ["db"] }),
+            Some("VirtualService shop/api has hosts"),
+        ),
+        (
+            json!({ "http": [delegate("web", json!([]))] }),
+            Some("VirtualService shop/api delegates too"),
+        ),
+        (
+            json!({ "http": many }),
+            Some("the delegates add more than 5000 matches"),
+        ),
     ] {
         let web = json!({ "hosts": ["web"], "http": [
             delegate("unknown", json!([])), delegate("api", json!([{ "port": 80 }, { "port": 81 }])),
         ] });
         let table = table(&[("shop/web", web), ("shop/api", spec)]);
         let service = &table[&key("shop/web")];
-        let [unknown, api] = delegates(&key("shop/web"), service, &table).try_into().unwrap();
-        assert!(unknown.unwrap_err().starts_with("there is no valid VirtualService shop/unknown"));
+        let [unknown, api] = delegates(&key("shop/web"), service, &table)
+            .try_into()
+            .unwrap();
+        assert!(
+            unknown
+                .unwrap_err()
+                .starts_with("there is no valid VirtualService shop/unknown")
+        );
         let error = api.err().unwrap_or_default();
-        assert!(error.starts_with(expected.unwrap_or_default()) && error.is_empty() == expected.is_none());
-        let rules = with_delegates(&key("shop/web"), service, &table).rules.len();
+        assert!(
+            error.starts_with(expected.unwrap_or_default())
+                && error.is_empty() == expected.is_none()
+        );
+        let rules = with_delegates(&key("shop/web"), service, &table)
+            .rules
+            .len();
         assert_eq!(rules, usize::from(expected.is_none()));
     }
 }
@@ -137,11 +188,19 @@ fn unusable_delegates_are_left_out() {
 #[test]
 fn large_delegate_displaces_no_delegate_of_another_namespace() {
     let rule = |matches| json!({ "match": vec![json!({ "port": 80 }); matches], "route": [{ "destination": { "host": "web" } }] });
-    let delegate = |namespace: &str| json!({ "delegate": { "namespace": namespace, "name": "api" } });
+    let delegate =
+        |namespace: &str| json!({ "delegate": { "namespace": namespace, "name": "api" } });
     let table = table(&[
-        ("edge/web", json!({ "hosts": ["web"], "http": [delegate("team"), delegate("shop")] })),
+        (
+            "edge/web",
+            json!({ "hosts": ["web"], "http": [delegate("team"), delegate("shop")] }),
+        ),
         ("team/api", json!({ "http": vec![rule(100); 50] })),
         ("shop/api", json!({ "http": [rule(1)] })),
     ]);
-    assert!(delegates(&key("edge/web"), &table[&key("edge/web")], &table).iter().all(Result::is_ok));
+    assert!(
+        delegates(&key("edge/web"), &table[&key("edge/web")], &table)
+            .iter()
+            .all(Result::is_ok)
+    );
 }

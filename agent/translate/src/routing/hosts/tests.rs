@@ -21,7 +21,10 @@ fn with_services(resources: &[Value]) -> LocalObjects {
     let alias = |host: &str| json!({"type": "ExternalName", "externalName": host});
     let mut all = objects(resources);
     for (id, spec) in [
-        ("shop/web", json!({"clusterIP": "10.96.0.1", "ports": [{"name": "http", "port": 80}]})),
+        (
+            "shop/web",
+            json!({"clusterIP": "10.96.0.1", "ports": [{"name": "http", "port": 80}]}),
+        ),
         ("team/web", alias("web.shop.svc.cluster.local.")),
         ("team/chain", alias("web.team.svc.cluster.local")),
         ("team/loop", alias("loop.team.svc.cluster.local")),
@@ -30,7 +33,10 @@ fn with_services(resources: &[Value]) -> LocalObjects {
         ("shop/front", alias("web.shop.svc.cluster.local")),
         ("shop/vendor", alias("web.shop.svc.cluster.local")),
     ] {
-        all.services.insert(parse(id), Arc::new(serde_json::from_value(json!({"spec": spec})).unwrap()));
+        all.services.insert(
+            parse(id),
+            Arc::new(serde_json::from_value(json!({"spec": spec})).unwrap()),
+        );
     }
     all
 }
@@ -41,7 +47,15 @@ fn translated(resources: &[Value]) -> Translation {
 }
 
 fn routes_of_web(translation: &Translation) -> Arc<Routes> {
-    Arc::clone(translation.ir.for_client(Client::UNKNOWN).routes().values().next().unwrap())
+    Arc::clone(
+        translation
+            .ir
+            .for_client(Client::UNKNOWN)
+            .routes()
+            .values()
+            .next()
+            .unwrap(),
+    )
 }
 
 fn responding(key: &str, host: &str, name: &str) -> Value {
@@ -55,10 +69,15 @@ fn responding(key: &str, host: &str, name: &str) -> Value {
 #[test]
 fn destination_is_the_target_of_its_alias() {
     let ports = json!([{"number": 80, "name": "http", "protocol": "HTTP"}]);
-    let entry = json!({"hosts": ["api.example.com", "vendor.shop"], "ports": ports, "resolution": "DNS"});
+    let entry =
+        json!({"hosts": ["api.example.com", "vendor.shop"], "ports": ports, "resolution": "DNS"});
     for (namespace, alias, expected) in [
         ("team", "web", Some("web.shop.svc.cluster.local")),
-        ("team", "chain.team.svc.cluster.local", Some("web.shop.svc.cluster.local")),
+        (
+            "team",
+            "chain.team.svc.cluster.local",
+            Some("web.shop.svc.cluster.local"),
+        ),
         ("team", "api", Some("api.example.com")),
         ("team", "loop", None),
         ("team", "admin", None),
@@ -70,14 +89,20 @@ fn destination_is_the_target_of_its_alias() {
         ("team", "vendor.shop", Some("vendor.shop")),
         ("shop", "vendor", Some("web.shop.svc.cluster.local")),
     ] {
-        let spec = json!({"hosts": ["web.shop"], "http": [{"route": [{"destination": {"host": alias}}]}]});
+        let spec =
+            json!({"hosts": ["web.shop"], "http": [{"route": [{"destination": {"host": alias}}]}]});
         let key = format!("{namespace}/a");
-        let resources = [istio("VirtualService", &key, spec), istio("ServiceEntry", &key, entry.clone())];
+        let resources = [
+            istio("VirtualService", &key, spec),
+            istio("ServiceEntry", &key, entry.clone()),
+        ];
         let routes = routes_of_web(&translated(&resources));
         let backend = routes.destinations.values().flatten().next();
         assert_eq!(backend.map(|id| id.host()).as_deref(), expected, "{alias}");
         let findings = check_files(&with_services(&resources), &MeshSettings::default());
-        let is_reported = findings.iter().any(|finding| finding.reason == Reason::UnsupportedBackend);
+        let is_reported = findings
+            .iter()
+            .any(|finding| finding.reason == Reason::UnsupportedBackend);
         assert_eq!(is_reported, expected.is_none(), "{alias}: {findings:?}");
     }
 }
@@ -93,9 +118,20 @@ fn http_route_does_not_follow_an_alias() {
     let route = all.http_routes.values().next().unwrap();
     let to = route.routes.rules[0].action.destinations().next().unwrap();
     assert!(translation.ir.catalog.resolve(to, Origin::Ingress).is_err());
-    assert!(translation.ir.catalog.get(Domain::Cluster, &parse("team/web")).is_none());
+    assert!(
+        translation
+            .ir
+            .catalog
+            .get(Domain::Cluster, &parse("team/web"))
+            .is_none()
+    );
     let findings = check_files(&all, &MeshSettings::default());
-    assert!(findings.iter().any(|finding| finding.reason == Reason::UnsupportedBackend), "{findings:?}");
+    assert!(
+        findings
+            .iter()
+            .any(|finding| finding.reason == Reason::UnsupportedBackend),
+        "{findings:?}"
+    );
 }
 
 #[test]
@@ -113,12 +149,22 @@ fn alias_and_wildcard_do_not_redirect_the_clients_of_other_namespaces() {
         ("shop", "web.team", None),
     ] {
         let namespace: Namespace = parse(namespace);
-        let client = Client { namespace: Some(&namespace), ..Client::UNKNOWN };
-        let request = Request { headers: [(":authority".into(), host.into())].into(), ..Request::default() };
+        let client = Client {
+            namespace: Some(&namespace),
+            ..Client::UNKNOWN
+        };
+        let request = Request {
+            headers: [(":authority".into(), host.into())].into(),
+            ..Request::default()
+        };
         let of_alias = routes.aliases[0].for_client(client);
         let of_alias = of_alias.iter().find(|rule| rule.matching.matches(&request));
         let rule = of_alias.or_else(|| routes.rules.select(client, &request));
-        assert_eq!(rule.and_then(|rule| rule.source.rsplit(' ').next()), expected, "{namespace} {host}");
+        assert_eq!(
+            rule.and_then(|rule| rule.source.rsplit(' ').next()),
+            expected,
+            "{namespace} {host}"
+        );
     }
 }
 
@@ -127,12 +173,18 @@ fn wildcard_pays_for_its_services() {
     let route = json!([{"destination": {"host": "web"}}]);
     let spec = json!({"hosts": ["*.shop.svc.cluster.local"], "tcp": [{"match": [{"sourceLabels": {"app": "a"}}], "route": route}]});
     let mut all = with_services(&[istio("VirtualService", "shop/all", spec)]);
-    let settings = MeshSettings { semantics: Semantics::Istio, ..MeshSettings::default() };
+    let settings = MeshSettings {
+        semantics: Semantics::Istio,
+        ..MeshSettings::default()
+    };
     let exceeds_quota = |all: &LocalObjects| {
-        check_files(all, &settings).iter().any(|finding| finding.reason == Reason::QuotaExceeded)
+        check_files(all, &settings)
+            .iter()
+            .any(|finding| finding.reason == Reason::QuotaExceeded)
     };
     assert!(!exceeds_quota(&all));
     let web = Arc::clone(&all.services[&parse::<ServiceId>("shop/web")]);
-    all.services.extend((0..100).map(|number| (parse(&format!("shop/web-{number}")), Arc::clone(&web))));
+    all.services
+        .extend((0..100).map(|number| (parse(&format!("shop/web-{number}")), Arc::clone(&web))));
     assert!(exceeds_quota(&all));
 }

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use agent_objects::{
-    GrpcRoute, HttpRoute, Kind, LocalObjects, ObjectKey, Resource, TABLE_KINDS, TcpRoute, TlsRoute, UdpRoute,
-    VirtualService,
+    GrpcRoute, HttpRoute, Kind, LocalObjects, ObjectKey, Resource, TABLE_KINDS, TcpRoute, TlsRoute,
+    UdpRoute, VirtualService,
 };
 use agent_policy::{Clients, DestinationRule, RootNamespaces};
 
@@ -31,7 +31,10 @@ impl Remedy {
     pub(super) fn apply(&self, objects: &mut LocalObjects, kind: &Resource, key: &ObjectKey) {
         match self {
             Self::Remove => {
-                if let Some(table) = TABLE_KINDS.iter().find(|table| table.kind.resource == *kind) {
+                if let Some(table) = TABLE_KINDS
+                    .iter()
+                    .find(|table| table.kind.resource == *kind)
+                {
                     (table.remove)(objects, key);
                 }
             }
@@ -58,7 +61,9 @@ impl Remedy {
     pub(super) fn explain(self, mut finding: AnalysisFinding) -> (AnalysisFinding, Self) {
         let effect = match &self {
             Self::Remove => return (finding, self),
-            Self::RemoveSubsets => "applies without its subsets and its list in exportTo".to_owned(),
+            Self::RemoveSubsets => {
+                "applies without its subsets and its list in exportTo".to_owned()
+            }
             Self::RemoveHosts => "allows no destination".to_owned(),
             Self::RemoveDelegate(delegate) => format!("applies without its delegate {delegate}"),
         };
@@ -68,7 +73,10 @@ impl Remedy {
 }
 
 fn without_subsets(key: &ObjectKey, rule: &DestinationRule) -> DestinationRule {
-    let mut rule = DestinationRule { subsets: Default::default(), ..rule.clone() };
+    let mut rule = DestinationRule {
+        subsets: Default::default(),
+        ..rule.clone()
+    };
     if let Clients::In(namespaces) = &mut rule.clients {
         namespaces.retain(|namespace| *namespace.as_str() == *key.namespace);
     }
@@ -93,55 +101,105 @@ pub(super) fn over_quota(
     all.counts_foreign = true;
     let (mut charges, mut foreign) = (Vec::new(), Vec::new());
     let mut add = |kind, key, created, cost: &dyn Fn(&Targets<'_>) -> usize| {
-        charges.push(Charge { created, kind, key, costs: [own, &all].map(cost) });
+        charges.push(Charge {
+            created,
+            kind,
+            key,
+            costs: [own, &all].map(cost),
+        });
     };
     for (key, rule) in &objects.destination_rules {
-        add(&DestinationRule::RESOURCE, key, &rule.created, &|targets| targets.destination_rule(key, rule));
+        add(&DestinationRule::RESOURCE, key, &rule.created, &|targets| {
+            targets.destination_rule(key, rule)
+        });
     }
     for (key, service) in &objects.virtual_services {
         let kind = &VirtualService::RESOURCE;
-        add(kind, key, &service.routes.created, &|targets| targets.virtual_service(key, service).rules);
+        add(kind, key, &service.routes.created, &|targets| {
+            targets.virtual_service(key, service).rules
+        });
         if !service.is_delegate() && !root.contains(&key.namespace) {
             let delegates = all.virtual_service(key, service).delegates.into_iter();
             foreign.extend(
-                delegates.map(|(delegate, cost)| (cost, kind, key, Remedy::RemoveDelegate(delegate))),
+                delegates
+                    .map(|(delegate, cost)| (cost, kind, key, Remedy::RemoveDelegate(delegate))),
             );
         }
     }
     for (key, it) in &objects.http_routes {
         let cost = |targets: &Targets<'_>| {
-            targets.route(key, &it.routes, [&it.gateways, &it.service_entries], &it.hostnames)
+            targets.route(
+                key,
+                &it.routes,
+                [&it.gateways, &it.service_entries],
+                &it.hostnames,
+            )
         };
         add(&HttpRoute::RESOURCE, key, &it.routes.created, &cost);
     }
     for (key, it) in &objects.grpc_routes {
         let cost = |targets: &Targets<'_>| {
-            targets.route(key, &it.routes, [&it.gateways, &it.service_entries], &it.hostnames)
+            targets.route(
+                key,
+                &it.routes,
+                [&it.gateways, &it.service_entries],
+                &it.hostnames,
+            )
         };
         add(&GrpcRoute::RESOURCE, key, &it.routes.created, &cost);
     }
-    let tls = objects.tls_routes.iter().map(|(key, route)| (&TlsRoute::RESOURCE, key, &route.0));
-    let tcp = objects.tcp_routes.iter().map(|(key, route)| (&TcpRoute::RESOURCE, key, &route.0));
-    let udp = objects.udp_routes.iter().map(|(key, route)| (&UdpRoute::RESOURCE, key, &route.0));
+    let tls = objects
+        .tls_routes
+        .iter()
+        .map(|(key, route)| (&TlsRoute::RESOURCE, key, &route.0));
+    let tcp = objects
+        .tcp_routes
+        .iter()
+        .map(|(key, route)| (&TcpRoute::RESOURCE, key, &route.0));
+    let udp = objects
+        .udp_routes
+        .iter()
+        .map(|(key, route)| (&UdpRoute::RESOURCE, key, &route.0));
     for (kind, key, route) in tls.chain(tcp).chain(udp) {
-        add(kind, key, &route.created, &|targets| targets.stream_route(key, route));
+        add(kind, key, &route.created, &|targets| {
+            targets.stream_route(key, route)
+        });
     }
 
     charges.retain(|charge| !root.contains(&charge.key.namespace));
     charges.sort_by_key(|charge| (charge.created, charge.key));
     let (mut rules, mut routes, mut rejected) = (Quota::default(), Quota::default(), Vec::new());
-    for Charge { kind, key, costs: [own_cost, total], .. } in charges {
-        let rule = if *kind == DestinationRule::RESOURCE { objects.destination_rules.get(key) } else { None };
+    for Charge {
+        kind,
+        key,
+        costs: [own_cost, total],
+        ..
+    } in charges
+    {
+        let rule = if *kind == DestinationRule::RESOURCE {
+            objects.destination_rules.get(key)
+        } else {
+            None
+        };
         let (quota, factors, remedy) = match rule {
-            Some(_) => (&mut rules, "hosts × ports × subsets × exportTo", Remedy::RemoveSubsets),
+            Some(_) => (
+                &mut rules,
+                "hosts × ports × subsets × exportTo",
+                Remedy::RemoveSubsets,
+            ),
             None => (&mut routes, "hosts × ports × matches", Remedy::Remove),
         };
         match quota.charge((kind, key), own_cost, factors) {
             None => foreign.push((total.saturating_sub(own_cost), kind, key, remedy)),
             Some(finding) => {
                 let rest = rule.map(|rule| own.destination_rule(key, &without_subsets(key, rule)));
-                let fits = rest.is_some_and(|cost| quota.charge((kind, key), cost, factors).is_none());
-                rejected.push(if fits { remedy.explain(finding) } else { (finding, Remedy::Remove) });
+                let fits =
+                    rest.is_some_and(|cost| quota.charge((kind, key), cost, factors).is_none());
+                rejected.push(if fits {
+                    remedy.explain(finding)
+                } else {
+                    (finding, Remedy::Remove)
+                });
             }
         }
     }
@@ -149,8 +207,11 @@ pub(super) fn over_quota(
     foreign.sort_by_key(|(cost, _, key, _)| (*cost, *key));
     let mut quota = Quota::default();
     for (cost, kind, key, remedy) in foreign {
-        let finding =
-            quota.charge((kind, key), cost, "copies for the hosts and delegates of other namespaces");
+        let finding = quota.charge(
+            (kind, key),
+            cost,
+            "copies for the hosts and delegates of other namespaces",
+        );
         rejected.extend(finding.map(|finding| remedy.explain(finding)));
     }
     rejected

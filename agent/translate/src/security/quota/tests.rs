@@ -16,7 +16,11 @@ fn policy(kind: &str, key: &str, spec: Value) -> Value {
 /// About 200 kB.
 fn large(key: &str) -> Value {
     let hosts: Value = (0..1_000).map(|number| format!("{number:0180}")).collect();
-    policy("AuthorizationPolicy", key, json!({"rules": [{"to": [{"operation": {"hosts": hosts}}]}]}))
+    policy(
+        "AuthorizationPolicy",
+        key,
+        json!({"rules": [{"to": [{"operation": {"hosts": hosts}}]}]}),
+    )
 }
 
 /// One policy for each pod, so that all pods have different sets.
@@ -33,15 +37,29 @@ fn class(namespace: &str, pod: usize) -> WorkloadClass {
 }
 
 fn policies(resources: impl IntoIterator<Item = Value>) -> SecurityPolicies {
-    security_policies(&objects(&Vec::from_iter(resources)), &"root".parse().unwrap())
+    security_policies(
+        &objects(&Vec::from_iter(resources)),
+        &"root".parse().unwrap(),
+    )
 }
 
 /// The number of pods that deny all clients, and the resources with a finding.
 fn denied(all: &SecurityPolicies, namespace: &str, is_ambient: bool) -> (usize, Vec<String>) {
-    let classes = (0..PODS).map(|pod| (class(namespace, pod), usize::from(is_ambient))).collect();
+    let classes = (0..PODS)
+        .map(|pod| (class(namespace, pod), usize::from(is_ambient)))
+        .collect();
     let Admitted { sets, findings } = admit(all, &namespace.parse().unwrap(), &classes, None);
-    let denied = classes.keys().filter(|class| *sets[class] == PolicySet::OverQuota).count();
-    (denied, findings.iter().map(|finding| finding.key.to_string()).collect())
+    let denied = classes
+        .keys()
+        .filter(|class| *sets[class] == PolicySet::OverQuota)
+        .count();
+    (
+        denied,
+        findings
+            .iter()
+            .map(|finding| finding.key.to_string())
+            .collect(),
+    )
 }
 
 #[test]
@@ -51,7 +69,10 @@ fn pods_with_the_same_policies_share_them() {
     let Admitted { sets, findings } = admit(&all, &"team".parse().unwrap(), &classes, None);
     let policies = Policies::new(all.into(), sets, None);
     assert!(findings.is_empty());
-    assert!(Arc::ptr_eq(&policies.get(&class("team", 0)), &policies.get(&class("team", PODS - 1))));
+    assert!(Arc::ptr_eq(
+        &policies.get(&class("team", 0)),
+        &policies.get(&class("team", PODS - 1))
+    ));
 }
 
 #[test]
@@ -81,12 +102,22 @@ fn policies_of_root_namespaces_are_free() {
 
 #[test]
 fn each_issuer_pays_for_its_jwks() {
-    let issuer = |number| json!({"issuer": format!("i{number}"), "jwksUri": "https://keys.example"});
+    let issuer =
+        |number| json!({"issuer": format!("i{number}"), "jwksUri": "https://keys.example"});
     let spec = json!({"jwtRules": Value::from_iter((0..100).map(issuer))});
     let mut all = policies([policy("RequestAuthentication", "team/tokens", spec)]);
     assert_eq!(denied(&all, "team", false).0, 0);
-    all.jwks = Arc::new([("https://keys.example".to_owned(), " ".repeat(256 * 1024).into())].into());
-    assert_eq!(denied(&all, "team", false), (PODS, vec!["team/tokens".to_owned()]));
+    all.jwks = Arc::new(
+        [(
+            "https://keys.example".to_owned(),
+            " ".repeat(256 * 1024).into(),
+        )]
+        .into(),
+    );
+    assert_eq!(
+        denied(&all, "team", false),
+        (PODS, vec!["team/tokens".to_owned()])
+    );
 }
 
 #[test]
@@ -97,12 +128,21 @@ fn large_policy_closes_only_the_workloads_that_it_selects() {
         policy
     };
     let local = policies([for_first_pod("team/first"), large("team/all")]);
-    let shared = SecurityPolicies { shared: policies([for_first_pod("team/first")]).rules, ..policies([]) };
+    let shared = SecurityPolicies {
+        shared: policies([for_first_pod("team/first")]).rules,
+        ..policies([])
+    };
     // With local policies, the first class fits alone, but not together with the second one.
     for (all, pods, expected) in [(local, 200, vec!["team/first"]), (shared, 600, vec![])] {
         let classes = [(class("team", 0), pods), (class("team", 1), 300)].into();
         let Admitted { sets, findings } = admit(&all, &"team".parse().unwrap(), &classes, None);
-        assert_eq!([0, 1].map(|pod| *sets[&class("team", pod)] == PolicySet::OverQuota), [true, false]);
-        assert_eq!(Vec::from_iter(findings.iter().map(|finding| finding.key.to_string())), expected);
+        assert_eq!(
+            [0, 1].map(|pod| *sets[&class("team", pod)] == PolicySet::OverQuota),
+            [true, false]
+        );
+        assert_eq!(
+            Vec::from_iter(findings.iter().map(|finding| finding.key.to_string())),
+            expected
+        );
     }
 }

@@ -47,16 +47,29 @@ fn specs() -> Vec<Value> {
 /// One line for each policy: the text that `east` publishes, and the policy that other clusters decode from the text.
 fn record() -> String {
     let (id, mut objects): (ServiceId, _) = (parse("shop/web"), LocalObjects::default());
-    let kind = agent_objects::KINDS.iter().find(|kind| kind.resource.kind == "AuthorizationPolicy").unwrap();
+    let kind = agent_objects::KINDS
+        .iter()
+        .find(|kind| kind.resource.kind == "AuthorizationPolicy")
+        .unwrap();
     for (index, spec) in specs().into_iter().enumerate() {
         let labels = json!({ "isthmus.dev/share": "clusterset" });
-        let metadata = json!({ "namespace": "shop", "name": format!("p{index}"), "labels": labels });
+        let metadata =
+            json!({ "namespace": "shop", "name": format!("p{index}"), "labels": labels });
         let resource = json!({ "metadata": metadata, "spec": spec });
         let document = Document::from_value(&resource).unwrap();
-        (kind.decode)(&document).unwrap().store(document.key(), &mut objects);
+        (kind.decode)(&document)
+            .unwrap()
+            .store(document.key(), &mut objects);
     }
-    let exports = [(id.clone(), Arc::new(LocalExport::new(export("east", "shop/web"))))].into();
-    let mut view = LocalView { exports, ..LocalView::default() };
+    let exports = [(
+        id.clone(),
+        Arc::new(LocalExport::new(export("east", "shop/web"))),
+    )]
+    .into();
+    let mut view = LocalView {
+        exports,
+        ..LocalView::default()
+    };
     share_policies(&mut view, &objects);
     let line = |SharedPolicy { name, spec }: &SharedPolicy| {
         let decoded = decode(&id, name, spec, &parse("east.lab")).unwrap();
@@ -67,7 +80,8 @@ fn record() -> String {
 
 #[test]
 fn shared_policies_keep_their_text_and_meaning() {
-    let recorded = include_str!("../../../../../federation/api/fixtures/ba4e20ca/shared-policies.jsonl");
+    let recorded =
+        include_str!("../../../../../federation/api/fixtures/ba4e20ca/shared-policies.jsonl");
     assert_eq!(recorded.lines().count(), specs().len());
     assert_eq!(record(), recorded);
 }

@@ -21,11 +21,22 @@ fn objects(policies: &[Value]) -> LocalObjects {
             document["metadata"]["name"] = format!("p{index}").into();
         }
         let document = Document::from_value(&document).unwrap();
-        let kind = if index == 0 { "Service" } else { "AuthorizationPolicy" };
-        let kind = agent_objects::KINDS.iter().find(|known| known.resource.kind == kind).unwrap();
-        (kind.decode)(&document).unwrap().store(document.key(), &mut objects);
+        let kind = if index == 0 {
+            "Service"
+        } else {
+            "AuthorizationPolicy"
+        };
+        let kind = agent_objects::KINDS
+            .iter()
+            .find(|known| known.resource.kind == kind)
+            .unwrap();
+        (kind.decode)(&document)
+            .unwrap()
+            .store(document.key(), &mut objects);
     }
-    objects.exports.insert("shop/web".parse().unwrap(), Arc::default());
+    objects
+        .exports
+        .insert("shop/web".parse().unwrap(), Arc::default());
     objects
 }
 
@@ -38,12 +49,18 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
     let (east, west) = (objects(in_east), objects(in_west));
     let id: ServiceId = "shop/web".parse().unwrap();
     let own = LocalExport::new(testing::export("east", "shop/web"));
-    let mut local = LocalView { exports: [(id.clone(), Arc::new(own))].into(), ..LocalView::default() };
+    let mut local = LocalView {
+        exports: [(id.clone(), Arc::new(own))].into(),
+        ..LocalView::default()
+    };
     share_policies(&mut local, &east);
     let mut view = FederationView::default();
     for cluster in ["east", "west"] {
         let trust_domain = format!("{cluster}.lab").parse().unwrap();
-        view.upsert(Item::Cluster(Cluster { trust_domain, ..testing::cluster(cluster) }));
+        view.upsert(Item::Cluster(Cluster {
+            trust_domain,
+            ..testing::cluster(cluster)
+        }));
     }
     view.upsert(Item::Export(Arc::clone(&local.exports[&id].export)));
     let policies = SecurityPolicies {
@@ -51,7 +68,11 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
         ..crate::security::security_policies(&west, &"isthmus-system".parse().unwrap())
     };
     let labels = BTreeMap::from([("app".to_owned(), "web".to_owned())]);
-    ["spiffe://east.lab/ns/shop/sa/web", "spiffe://west.lab/ns/shop/sa/web"].map(|client| {
+    [
+        "spiffe://east.lab/ns/shop/sa/web",
+        "spiffe://west.lab/ns/shop/sa/web",
+    ]
+    .map(|client| {
         let client: SpiffeId = client.parse().unwrap();
         let call = Call {
             connection: agent_policy::Connection::default(),
@@ -60,7 +81,10 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
             sent: Sent::Any,
         };
         let (shop, west) = ("shop".parse().unwrap(), "west.lab".parse().unwrap());
-        policies.effective(&shop, PolicyTarget::Pod(Some(&labels))).decide(&west, call).verdict
+        policies
+            .effective(&shop, PolicyTarget::Pod(Some(&labels)))
+            .decide(&west, call)
+            .verdict
             == Verdict::Allowed
     })
 }
@@ -77,30 +101,72 @@ fn shared_policies_hold_in_other_clusters_and_widen_nothing() {
         (vec![], vec![], [true, true]),
         (vec![local(deny_all.clone())], vec![], [true, true]),
         (vec![shared(deny_all)], vec![], [false, false]),
-        (vec![shared(json!({ "selector": other, "action": "DENY", "rules": [{}] }))], vec![], [true, true]),
+        (
+            vec![shared(
+                json!({ "selector": other, "action": "DENY", "rules": [{}] }),
+            )],
+            vec![],
+            [true, true],
+        ),
         // Names without a trust domain mean the cluster of the resource.
-        (vec![shared(json!({ "rules": of_shop() }))], vec![], [true, false]),
-        (vec![shared(json!({ "rules": own() }))], vec![], [true, false]),
-        (vec![shared(json!({ "action": "DENY", "rules": own() }))], vec![], [false, true]),
-        (vec![shared(json!({ "action": "DENY", "rules": of_shop() }))], vec![], [false, false]),
+        (
+            vec![shared(json!({ "rules": of_shop() }))],
+            vec![],
+            [true, false],
+        ),
+        (
+            vec![shared(json!({ "rules": own() }))],
+            vec![],
+            [true, false],
+        ),
+        (
+            vec![shared(json!({ "action": "DENY", "rules": own() }))],
+            vec![],
+            [false, true],
+        ),
+        (
+            vec![shared(json!({ "action": "DENY", "rules": of_shop() }))],
+            vec![],
+            [false, false],
+        ),
         // West allows only its own clients, and the shared policy only those of east.
-        (vec![shared(json!({ "rules": own() }))], vec![local(json!({ "rules": own() }))], [false, false]),
-        (vec![shared(json!({ "rules": [{}] }))], vec![local(json!({ "rules": own() }))], [false, true]),
+        (
+            vec![shared(json!({ "rules": own() }))],
+            vec![local(json!({ "rules": own() }))],
+            [false, false],
+        ),
+        (
+            vec![shared(json!({ "rules": [{}] }))],
+            vec![local(json!({ "rules": own() }))],
+            [false, true],
+        ),
     ] {
-        assert_eq!(decide(&in_east, &in_west), expected, "{in_east:?} {in_west:?}");
+        assert_eq!(
+            decide(&in_east, &in_west),
+            expected,
+            "{in_east:?} {in_west:?}"
+        );
     }
 }
 
 #[test]
 fn policies_that_do_not_fit_into_an_export_deny_all_clients() {
     let deny = |namespace: String| json!({ "action": "DENY", "rules": [{ "from": [{ "source": { "namespaces": [namespace] } }] }] });
-    let policies = |count| (0..count).map(|n| shared(deny(format!("team-{n}")))).collect::<Vec<_>>();
+    let policies = |count| {
+        (0..count)
+            .map(|n| shared(deny(format!("team-{n}"))))
+            .collect::<Vec<_>>()
+    };
     assert_eq!(decide(&policies(MAX_POLICIES), &[]), [true, true]);
     assert_eq!(decide(&policies(MAX_POLICIES + 1), &[]), [false, false]);
 
     let mut long = deny("n".repeat(60));
     long["rules"] = vec![long["rules"][0].clone(); 200].into();
-    assert_eq!(decide(&[], &[shared(long.clone())]), [true, true], "the policy itself denies neither client");
+    assert_eq!(
+        decide(&[], &[shared(long.clone())]),
+        [true, true],
+        "the policy itself denies neither client"
+    );
     assert_eq!(decide(&[shared(long)], &[]), [false, false]);
 }
 
@@ -115,10 +181,19 @@ fn dry_run_denies_no_client_in_other_clusters() {
 fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
     let id: ServiceId = format!("{namespace}/legacy").parse().unwrap();
     let spec = json!({ "action": "DENY", "rules": [{}] }).to_string();
-    let policies = vec![SharedPolicy { name: "deny".to_owned(), spec }];
+    let policies = vec![SharedPolicy {
+        name: "deny".to_owned(),
+        spec,
+    }];
     let mut view = FederationView::default();
     view.upsert(Item::Cluster(testing::cluster("east")));
-    view.upsert(Item::Export(Export { policies, ..testing::export("east", &id.to_string()) }.into()));
+    view.upsert(Item::Export(
+        Export {
+            policies,
+            ..testing::export("east", &id.to_string())
+        }
+        .into(),
+    ));
     let mut objects = LocalObjects::default();
     objects.services.insert(id.clone(), Arc::default());
     if is_exported {
@@ -149,14 +224,31 @@ fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
         zones: BTreeMap::new(),
     };
     let mesh = MeshObjects {
-        services: [(id, MeshService { ports: vec![port], ..MeshService::default() }.into())].into(),
-        pods: pods.map(|(name, pod)| (format!("{}/{name}", pod.namespace).into(), pod.into())).into(),
+        services: [(
+            id,
+            MeshService {
+                ports: vec![port],
+                ..MeshService::default()
+            }
+            .into(),
+        )]
+        .into(),
+        pods: pods
+            .map(|(name, pod)| (format!("{}/{name}", pod.namespace).into(), pod.into()))
+            .into(),
         ..MeshObjects::default()
     };
     let shared = shared_policies(&view, &testing::parse("west"), &objects, Some(&mesh));
-    let policies = SecurityPolicies { shared, root: testing::parse("root"), ..SecurityPolicies::default() };
+    let policies = SecurityPolicies {
+        shared,
+        root: testing::parse("root"),
+        ..SecurityPolicies::default()
+    };
     let denied = mesh.pods.iter().filter(|(_, pod)| {
-        !policies.select_shared(&pod.namespace, PolicyTarget::Pod(Some(&pod.labels))).unwrap().is_empty()
+        !policies
+            .select_shared(&pod.namespace, PolicyTarget::Pod(Some(&pod.labels)))
+            .unwrap()
+            .is_empty()
     });
     denied.map(|(key, _)| key.to_string()).collect()
 }

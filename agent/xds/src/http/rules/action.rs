@@ -29,14 +29,21 @@ pub(super) fn forward(
         if let Some(matching) = route.r#match.as_mut()
             && share != Share::ALL
         {
-            let share = RuntimeFractionalPercent { default_value: Some(filters::fraction(share)) };
+            let share = RuntimeFractionalPercent {
+                default_value: Some(filters::fraction(share)),
+            };
             matching.runtime_fraction = Some(share);
         }
         route
     });
-    let Some(to) = to else { return missing.into_iter().collect() };
+    let Some(to) = to else {
+        return missing.into_iter().collect();
+    };
     let mut action = rds::RouteAction {
-        host_rewrite_specifier: forward.host.clone().map(HostRewriteSpecifier::HostRewriteLiteral),
+        host_rewrite_specifier: forward
+            .host
+            .clone()
+            .map(HostRewriteSpecifier::HostRewriteLiteral),
         request_mirror_policies: mirrors(forward, context),
         ..route::forward(to, context.hash)
     };
@@ -97,12 +104,20 @@ fn destination(
     }
     let millionths = u32::try_from(missing * 1_000_000 / sum).unwrap_or(0);
     let clusters = ClusterSpecifier::WeightedClusters(rds::WeightedCluster { clusters });
-    (Some(clusters), (missing > 0).then_some(Share { millionths }))
+    (
+        Some(clusters),
+        (missing > 0).then_some(Share { millionths }),
+    )
 }
 
-fn mirrors(forward: &Forward, context: &RouteContext<'_>) -> Vec<rds::route_action::RequestMirrorPolicy> {
+fn mirrors(
+    forward: &Forward,
+    context: &RouteContext<'_>,
+) -> Vec<rds::route_action::RequestMirrorPolicy> {
     let mirrors = forward.mirrors.iter().filter_map(|mirror| {
-        let fraction = RuntimeFractionalPercent { default_value: Some(filters::fraction(mirror.share)) };
+        let fraction = RuntimeFractionalPercent {
+            default_value: Some(filters::fraction(mirror.share)),
+        };
         Some(rds::route_action::RequestMirrorPolicy {
             cluster: (context.resolve)(&mirror.to)?,
             runtime_fraction: Some(fraction),
@@ -115,13 +130,24 @@ fn mirrors(forward: &Forward, context: &RouteContext<'_>) -> Vec<rds::route_acti
 fn retries(wanted: &Retries, mut default: rds::RetryPolicy) -> rds::RetryPolicy {
     let has = |condition: &str| wanted.on.iter().any(|it| it == condition);
     // The sidecar of an endpoint turns these failures into responses.
-    let by_header = (has("connect-failure") || has("reset")).then(|| "retriable-headers".to_owned());
+    let by_header =
+        (has("connect-failure") || has("reset")).then(|| "retriable-headers".to_owned());
     let reset = header(RESET_HEADER, HeaderMatchSpecifier::PresentMatch(true));
-    default.retriable_headers.extend(has("reset").then_some(reset));
-    let on = if wanted.on.is_empty() { default.retry_on } else { wanted.on.join(",") };
+    default
+        .retriable_headers
+        .extend(has("reset").then_some(reset));
+    let on = if wanted.on.is_empty() {
+        default.retry_on
+    } else {
+        wanted.on.join(",")
+    };
     let by_status = (!wanted.on_status.is_empty()).then(|| "retriable-status-codes".to_owned());
     rds::RetryPolicy {
-        retry_on: std::iter::once(on).chain(by_status).chain(by_header).collect::<Vec<_>>().join(","),
+        retry_on: std::iter::once(on)
+            .chain(by_status)
+            .chain(by_header)
+            .collect::<Vec<_>>()
+            .join(","),
         num_retries: Some(wanted.attempts),
         per_try_timeout: wanted.per_try_timeout.map(duration),
         retriable_status_codes: wanted.on_status.iter().copied().map(u32::from).collect(),
@@ -138,14 +164,22 @@ pub(super) fn redirect(
     matching: &HttpMatch,
     context: &RouteContext<'_>,
 ) -> rds::RedirectAction {
-    let path = redirect.path.as_ref().map(|path| match (path, rewrite(path, matching)) {
-        // The new query replaces that of the request.
-        (PathRewrite::Full(new), _) if new.contains('?') => PathRewriteSpecifier::PathRedirect(new.clone()),
-        (_, Rewrite::Prefix(prefix)) => PathRewriteSpecifier::PrefixRewrite(prefix),
-        (_, Rewrite::Regex(regex)) => PathRewriteSpecifier::RegexRewrite(regex),
-    });
+    let path = redirect
+        .path
+        .as_ref()
+        .map(|path| match (path, rewrite(path, matching)) {
+            // The new query replaces that of the request.
+            (PathRewrite::Full(new), _) if new.contains('?') => {
+                PathRewriteSpecifier::PathRedirect(new.clone())
+            }
+            (_, Rewrite::Prefix(prefix)) => PathRewriteSpecifier::PrefixRewrite(prefix),
+            (_, Rewrite::Regex(regex)) => PathRewriteSpecifier::RegexRewrite(regex),
+        });
     rds::RedirectAction {
-        scheme_rewrite_specifier: redirect.scheme.clone().map(SchemeRewriteSpecifier::SchemeRedirect),
+        scheme_rewrite_specifier: redirect
+            .scheme
+            .clone()
+            .map(SchemeRewriteSpecifier::SchemeRedirect),
         host_redirect: redirect.host.clone().unwrap_or_default(),
         port_redirect: redirect_port(redirect, context).into(),
         path_rewrite_specifier: path,
@@ -163,7 +197,12 @@ pub(super) fn redirect(
 /// The port in the new address; 0 leaves out the one of a new host, and keeps that of the request's host.
 fn redirect_port(redirect: &Redirect, context: &RouteContext<'_>) -> u16 {
     let usual_of = |tls| if tls { 443 } else { 80 };
-    let usual = usual_of(redirect.scheme.as_deref().map_or(context.tls, |scheme| scheme == "https"));
+    let usual = usual_of(
+        redirect
+            .scheme
+            .as_deref()
+            .map_or(context.tls, |scheme| scheme == "https"),
+    );
     // The request's host then has no port, or one that Envoy removes.
     let keeps_no_port = redirect.host.is_some() || context.port == usual_of(context.tls);
     let port = match redirect.port {
@@ -172,5 +211,9 @@ fn redirect_port(redirect: &Redirect, context: &RouteContext<'_>) -> u16 {
         RedirectPort::OfScheme => usual,
         RedirectPort::Number(port) => port,
     };
-    if port == usual && keeps_no_port { 0 } else { port }
+    if port == usual && keeps_no_port {
+        0
+    } else {
+        port
+    }
 }

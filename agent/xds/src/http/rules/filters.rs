@@ -22,7 +22,10 @@ const FAULT: &str = "envoy.filters.http.fault";
 
 /// The filters. They do nothing unless a rule configures them.
 pub(crate) fn filters() -> [HttpFilter; 2] {
-    [http_filter(CORS, &CorsFilter {}), http_filter(FAULT, &HttpFault::default())]
+    [
+        http_filter(CORS, &CorsFilter {}),
+        http_filter(FAULT, &HttpFault::default()),
+    ]
 }
 
 /// What a rule configures.
@@ -33,7 +36,10 @@ pub(super) fn settings(fault: &Fault, cors: Option<&Cors>) -> BTreeMap<String, A
 }
 
 pub(crate) fn fraction(share: Share) -> FractionalPercent {
-    FractionalPercent { numerator: share.millionths, denominator: DenominatorType::Million.into() }
+    FractionalPercent {
+        numerator: share.millionths,
+        denominator: DenominatorType::Million.into(),
+    }
 }
 
 fn faults(fault: &Fault) -> HttpFault {
@@ -41,14 +47,20 @@ fn faults(fault: &Fault) -> HttpFault {
         fault_delay_secifier: Some(FaultDelaySecifier::FixedDelay(duration(delay.time))),
         percentage: Some(fraction(delay.share)),
     });
-    let abort = fault.abort.as_ref().map(|Abort { share, status, is_grpc }| FaultAbort {
-        error_type: Some(if *is_grpc {
-            ErrorType::GrpcStatus(*status)
-        } else {
-            ErrorType::HttpStatus(*status)
-        }),
-        percentage: Some(fraction(*share)),
-    });
+    let abort = fault.abort.as_ref().map(
+        |Abort {
+             share,
+             status,
+             is_grpc,
+         }| FaultAbort {
+            error_type: Some(if *is_grpc {
+                ErrorType::GrpcStatus(*status)
+            } else {
+                ErrorType::HttpStatus(*status)
+            }),
+            percentage: Some(fraction(*share)),
+        },
+    );
     HttpFault { delay, abort }
 }
 
@@ -59,7 +71,10 @@ fn policy(cors: &Cors) -> CorsPolicy {
         allow_methods: cors.methods.join(","),
         allow_headers: cors.headers.join(","),
         expose_headers: cors.expose.join(","),
-        max_age: cors.max_age.map(|age| age.as_secs().to_string()).unwrap_or_default(),
+        max_age: cors
+            .max_age
+            .map(|age| age.as_secs().to_string())
+            .unwrap_or_default(),
         allow_credentials: Some(cors.credentials),
         forward_not_matching_preflights: Some(cors.forwards_others),
     }

@@ -10,11 +10,24 @@ pub(super) fn options(changes: &HeaderChanges) -> Vec<HeaderValueOption> {
             // Envoy would replace what is between two percent signs.
             header: Some(HeaderValue {
                 key: name.clone(),
-                value: if changes.has_variables { value.clone() } else { value.replace('%', "%%") },
+                value: if changes.has_variables {
+                    value.clone()
+                } else {
+                    value.replace('%', "%%")
+                },
             }),
             append_action: append_action.into(),
         }
     };
-    let set = changes.set.iter().map(option(HeaderAppendAction::OverwriteIfExistsOrAdd));
-    set.chain(changes.add.iter().map(option(HeaderAppendAction::AppendIfExistsOrAdd))).collect()
+    let set = changes
+        .set
+        .iter()
+        .map(option(HeaderAppendAction::OverwriteIfExistsOrAdd));
+    set.chain(
+        changes
+            .add
+            .iter()
+            .map(option(HeaderAppendAction::AppendIfExistsOrAdd)),
+    )
+    .collect()
 }

@@ -21,11 +21,18 @@ pub(super) fn route_match(matching: &HttpMatch) -> rds::RouteMatch {
         Some(Path::Segments(prefix)) if prefix.is_empty() => PathSpecifier::Prefix("/".to_owned()),
         Some(Path::Segments(prefix)) => PathSpecifier::PathSeparatedPrefix(prefix.clone()),
     };
-    let pseudo =
-        [(":scheme", &matching.scheme), (":method", &matching.method), (":authority", &matching.authority)];
-    let pseudo =
-        pseudo.into_iter().filter_map(|(name, text)| Some(header(name, &ValueMatch::Is(text.clone()?))));
-    let claims = matching.headers.iter().filter_map(|(name, value)| Some(claim(&claim_path(name)?, value)));
+    let pseudo = [
+        (":scheme", &matching.scheme),
+        (":method", &matching.method),
+        (":authority", &matching.authority),
+    ];
+    let pseudo = pseudo
+        .into_iter()
+        .filter_map(|(name, text)| Some(header(name, &ValueMatch::Is(text.clone()?))));
+    let claims = matching
+        .headers
+        .iter()
+        .filter_map(|(name, value)| Some(claim(&claim_path(name)?, value)));
     let headers = matching
         .headers
         .iter()
@@ -37,12 +44,18 @@ pub(super) fn route_match(matching: &HttpMatch) -> rds::RouteMatch {
         headers: pseudo.chain(headers).collect(),
         runtime_fraction: None,
         dynamic_metadata: claims.collect(),
-        query_parameters: matching.query.iter().map(|(name, value)| query(name, value)).collect(),
+        query_parameters: matching
+            .query
+            .iter()
+            .map(|(name, value)| query(name, value))
+            .collect(),
     }
 }
 
 pub(super) fn regex(pattern: &Pattern) -> RegexMatcher {
-    RegexMatcher { regex: pattern.as_str().to_owned() }
+    RegexMatcher {
+        regex: pattern.as_str().to_owned(),
+    }
 }
 
 pub(crate) fn text(text: &Text) -> StringMatcher {
@@ -51,7 +64,10 @@ pub(crate) fn text(text: &Text) -> StringMatcher {
         Text::Prefix(prefix) => MatchPattern::Prefix(prefix.clone()),
         Text::Regex(pattern) => MatchPattern::SafeRegex(regex(pattern)),
     };
-    StringMatcher { match_pattern: Some(pattern), ignore_case: false }
+    StringMatcher {
+        match_pattern: Some(pattern),
+        ignore_case: false,
+    }
 }
 
 fn header(name: &str, value: &ValueMatch) -> rds::HeaderMatcher {
@@ -86,5 +102,8 @@ fn query(name: &str, value: &Option<Text>) -> rds::QueryParameterMatcher {
         None => QueryParameterMatchSpecifier::PresentMatch(true),
         Some(is) => QueryParameterMatchSpecifier::StringMatch(text(is)),
     };
-    rds::QueryParameterMatcher { name: name.to_owned(), query_parameter_match_specifier: Some(specifier) }
+    rds::QueryParameterMatcher {
+        name: name.to_owned(),
+        query_parameter_match_specifier: Some(specifier),
+    }
 }

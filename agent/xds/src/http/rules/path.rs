@@ -17,7 +17,10 @@ pub(super) fn rewrite(rewrite: &PathRewrite, matching: &HttpMatch) -> Rewrite {
         PathRewrite::Full(path) => substitute("^.*$".to_owned(), literal(path)),
         PathRewrite::LiteralPrefix(new) => Rewrite::Prefix(new.clone()),
         PathRewrite::Prefix(new) => prefix(new, matching),
-        PathRewrite::Regex { pattern, replacement } => Rewrite::Regex(RegexMatchAndSubstitute {
+        PathRewrite::Regex {
+            pattern,
+            replacement,
+        } => Rewrite::Regex(RegexMatchAndSubstitute {
             pattern: Some(matching::regex(pattern)),
             substitution: replacement.clone(),
         }),
@@ -35,10 +38,18 @@ fn prefix(new: &str, matching: &HttpMatch) -> Rewrite {
         // The whole path is replaced.
         Some(Path::Text(_)) => return substitute("^.*$".to_owned(), literal(new)),
     };
-    let new = if whole_segments { new.trim_end_matches('/') } else { new };
+    let new = if whole_segments {
+        new.trim_end_matches('/')
+    } else {
+        new
+    };
     match (old.ends_with('/'), new.ends_with('/') || new.is_empty()) {
         (false, true) => {
-            let case = if matching.ignore_path_case { "(?i)" } else { "" };
+            let case = if matching.ignore_path_case {
+                "(?i)"
+            } else {
+                ""
+            };
             let pattern = format!("^{case}{}/*", escape(old));
             substitute(pattern, literal(if new.is_empty() { "/" } else { new }))
         }
@@ -48,7 +59,10 @@ fn prefix(new: &str, matching: &HttpMatch) -> Rewrite {
 }
 
 fn substitute(regex: String, substitution: String) -> Rewrite {
-    Rewrite::Regex(RegexMatchAndSubstitute { pattern: Some(RegexMatcher { regex }), substitution })
+    Rewrite::Regex(RegexMatchAndSubstitute {
+        pattern: Some(RegexMatcher { regex }),
+        substitution,
+    })
 }
 
 /// A replacement without references to groups.

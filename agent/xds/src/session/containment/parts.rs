@@ -31,17 +31,29 @@ pub(super) fn split(kind: ResourceType, resource: &Resource) -> Parts {
         ResourceType::VirtualHost => vec![decode(resource)],
         ResourceType::Listener => {
             let chains = decode::<Listener>(resource).filter_chains.into_iter();
-            let of_hosts =
-                chains.filter(|it| it.filter_chain_match.is_some() && it.transport_socket.is_some());
+            let of_hosts = chains
+                .filter(|it| it.filter_chain_match.is_some() && it.transport_socket.is_some());
             return of_hosts
-                .map(|it| (it.name, Part { routes: Vec::new(), socket: it.transport_socket }))
+                .map(|it| {
+                    (
+                        it.name,
+                        Part {
+                            routes: Vec::new(),
+                            socket: it.transport_socket,
+                        },
+                    )
+                })
                 .collect();
         }
         _ => Vec::new(),
     };
     for route in hosts.into_iter().flat_map(|host| host.routes) {
         if let Some(source) = source(&route) {
-            parts.entry(source.to_owned()).or_default().routes.push(route);
+            parts
+                .entry(source.to_owned())
+                .or_default()
+                .routes
+                .push(route);
         }
     }
     parts
@@ -49,7 +61,11 @@ pub(super) fn split(kind: ResourceType, resource: &Resource) -> Parts {
 
 /// The name of a route is `HTTPRoute shop/web, rule 2`. Routes that the agent adds by itself have none.
 fn source(route: &Route) -> Option<&str> {
-    route.name.split(", ").next().filter(|source| !source.is_empty())
+    route
+        .name
+        .split(", ")
+        .next()
+        .filter(|source| !source.is_empty())
 }
 
 fn decode<M: Message + Default>(resource: &Resource) -> M {
@@ -76,18 +92,30 @@ impl LeftOut {
     }
 
     /// The resource without the invalid parts; `None` if it no longer has any. A changed part counts as valid.
-    pub(super) fn remove_from(&mut self, kind: ResourceType, resource: &Resource) -> Option<Resource> {
-        if let Some((_, rest)) = self.last.as_ref().filter(|(last, _)| last.version == resource.version) {
+    pub(super) fn remove_from(
+        &mut self,
+        kind: ResourceType,
+        resource: &Resource,
+    ) -> Option<Resource> {
+        if let Some((_, rest)) = self
+            .last
+            .as_ref()
+            .filter(|(last, _)| last.version == resource.version)
+        {
             return Some(rest.clone());
         }
         let current = split(kind, resource);
-        self.parts.retain(|name, (part, _)| current.get(name) == Some(part));
+        self.parts
+            .retain(|name, (part, _)| current.get(name) == Some(part));
         if self.parts.is_empty() {
             return None;
         }
         let rest = match kind {
             ResourceType::Route => edit(resource, |routes: &mut RouteConfiguration| {
-                routes.virtual_hosts.iter_mut().for_each(|host| self.remove_routes(host));
+                routes
+                    .virtual_hosts
+                    .iter_mut()
+                    .for_each(|host| self.remove_routes(host));
             }),
             ResourceType::VirtualHost => edit(resource, |host: &mut VirtualHost| {
                 self.remove_routes(host);
@@ -96,19 +124,26 @@ impl LeftOut {
                     host.routes = default_host().routes;
                 }
             }),
-            _ => edit(resource, |listener: &mut Listener| self.refuse_hosts(listener)),
+            _ => edit(resource, |listener: &mut Listener| {
+                self.refuse_hosts(listener)
+            }),
         };
         self.last = Some((resource.clone(), rest.clone()));
         Some(rest)
     }
 
     fn remove_routes(&self, host: &mut VirtualHost) {
-        host.routes.retain(|route| source(route).is_none_or(|source| !self.parts.contains_key(source)));
+        host.routes
+            .retain(|route| source(route).is_none_or(|source| !self.parts.contains_key(source)));
     }
 
     /// The chains stay, so that their clients do not reach a wildcard host with weaker settings.
     fn refuse_hosts(&self, listener: &mut Listener) {
-        for chain in listener.filter_chains.iter_mut().filter(|chain| self.parts.contains_key(&chain.name)) {
+        for chain in listener
+            .filter_chains
+            .iter_mut()
+            .filter(|chain| self.parts.contains_key(&chain.name))
+        {
             (chain.filters, chain.transport_socket) = (vec![refuse()], None);
         }
     }
@@ -119,6 +154,12 @@ fn edit<M: Message + Name + Default>(resource: &Resource, change: impl FnOnce(&m
     let mut message = decode(resource);
     change(&mut message);
     let edited = Resource::new(&message);
-    let suffix = resource.version.get(edited.version.len()..).unwrap_or_default();
-    Resource { version: format!("{}{suffix}", edited.version).into(), ..edited }
+    let suffix = resource
+        .version
+        .get(edited.version.len()..)
+        .unwrap_or_default();
+    Resource {
+        version: format!("{}{suffix}", edited.version).into(),
+        ..edited
+    }
 }

@@ -22,10 +22,16 @@ const NAME: &str = "isthmus_startup";
 
 static LISTENER: LazyLock<ResourceSet> = LazyLock::new(|| {
     let source = ExtensionConfigSource {
-        config_source: Some(ConfigSource { initial_fetch_timeout: Some(duration(Duration::ZERO)), ..ads() }),
+        config_source: Some(ConfigSource {
+            initial_fetch_timeout: Some(duration(Duration::ZERO)),
+            ..ads()
+        }),
         type_urls: vec![Rbac::type_url()],
     };
-    let awaited = Filter { name: NAME.to_owned(), config_type: Some(ConfigType::ConfigDiscovery(source)) };
+    let awaited = Filter {
+        name: NAME.to_owned(),
+        config_type: Some(ConfigType::ConfigDiscovery(source)),
+    };
     let listener = Listener {
         name: NAME.to_owned(),
         address: Some(address((Ipv4Addr::new(0, 0, 0, 2), 1).into())),
@@ -46,7 +52,11 @@ pub(super) enum Startup {
 
 impl Startup {
     /// Removes the subscription to the filter from a request. Returns whether Envoy begins to wait.
-    pub(super) fn observe(&mut self, request: &mut DeltaDiscoveryRequest, wanted: &Snapshot) -> bool {
+    pub(super) fn observe(
+        &mut self,
+        request: &mut DeltaDiscoveryRequest,
+        wanted: &Snapshot,
+    ) -> bool {
         request.resource_names_subscribe.retain(|name| name != NAME);
         if *self != Self::Unknown
             || ResourceType::from_type_url(&request.type_url) != Some(ResourceType::Listener)
@@ -55,8 +65,16 @@ impl Startup {
         }
         let held = &request.initial_resource_versions;
         let is_starting = held.is_empty() || held.contains_key(NAME);
-        let needs_routes = wanted.resources(ResourceType::Route).iter().next().is_some();
-        *self = if is_starting && needs_routes { Self::Waiting } else { Self::Done };
+        let needs_routes = wanted
+            .resources(ResourceType::Route)
+            .iter()
+            .next()
+            .is_some();
+        *self = if is_starting && needs_routes {
+            Self::Waiting
+        } else {
+            Self::Done
+        };
         *self == Self::Waiting
     }
 

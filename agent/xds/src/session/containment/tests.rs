@@ -15,7 +15,10 @@ const KIND: ResourceType = ResourceType::Endpoint;
 fn react(session: &mut Containment, responses: Vec<DeltaDiscoveryResponse>) -> Vec<String> {
     let (mut queue, mut applied) = (VecDeque::from(responses), Vec::new());
     while let Some(response) = queue.pop_front() {
-        let bodies = response.resources.iter().filter_map(|resource| resource.resource.as_ref());
+        let bodies = response
+            .resources
+            .iter()
+            .filter_map(|resource| resource.resource.as_ref());
         let resources: Vec<String> = bodies.map(|body| format_resource(&body.value)).collect();
         let is_valid = !resources.iter().any(|resource| resource.ends_with("=bad"));
         if is_valid {
@@ -35,7 +38,11 @@ fn react(session: &mut Containment, responses: Vec<DeltaDiscoveryResponse>) -> V
 
 fn rejected(session: &Containment) -> Vec<String> {
     assert!(!session.is_narrowing());
-    session.rejections().into_iter().map(|rejection| rejection.name).collect()
+    session
+        .rejections()
+        .into_iter()
+        .map(|rejection| rejection.name)
+        .collect()
 }
 
 #[test]
@@ -63,24 +70,41 @@ fn rejected_resources_do_not_block_the_others_of_their_response() {
 fn virtual_host_is_removed_with_the_response_that_replaces_it_and_again_after_a_rejection() {
     let kind = ResourceType::VirtualHost;
     let mut session = Containment::new(snapshot(&[(kind, "old=1")]));
-    let mut request = DeltaDiscoveryRequest { type_url: kind.type_url(), ..DeltaDiscoveryRequest::default() };
+    let mut request = DeltaDiscoveryRequest {
+        type_url: kind.type_url(),
+        ..DeltaDiscoveryRequest::default()
+    };
     let first = session.on_request(request.clone()).responses;
     react(&mut session, first);
 
-    let [change] = session.on_snapshot(snapshot(&[(kind, "new=bad")])).try_into().unwrap();
-    assert_eq!((change.resources.len(), change.removed_resources), (1, vec!["old".to_owned()]));
+    let [change] = session
+        .on_snapshot(snapshot(&[(kind, "new=bad")]))
+        .try_into()
+        .unwrap();
+    assert_eq!(
+        (change.resources.len(), change.removed_resources),
+        (1, vec!["old".to_owned()])
+    );
     (request.response_nonce, request.error_detail) = (change.nonce, error_detail());
     let [again] = session.on_request(request).responses.try_into().unwrap();
-    assert_eq!((again.resources.len(), again.removed_resources), (0, vec!["old".to_owned()]));
+    assert_eq!(
+        (again.resources.len(), again.removed_resources),
+        (0, vec!["old".to_owned()])
+    );
 }
 
 #[test]
 fn route_that_changes_during_its_search_is_left_out_too() {
     let kind = ResourceType::VirtualHost;
     let with_route = |name: &str| {
-        let route = |name: &str| Route { name: name.to_owned(), ..Route::default() };
-        let host =
-            VirtualHost { routes: vec![route("HTTPRoute shop/web"), route(name)], ..VirtualHost::default() };
+        let route = |name: &str| Route {
+            name: name.to_owned(),
+            ..Route::default()
+        };
+        let host = VirtualHost {
+            routes: vec![route("HTTPRoute shop/web"), route(name)],
+            ..VirtualHost::default()
+        };
         Arc::new(Snapshot::new([(
             kind,
             Resources::shared([("host".to_owned(), Resource::new(&host))].into()),
@@ -88,26 +112,46 @@ fn route_that_changes_during_its_search_is_left_out_too() {
     };
     // Envoy rejects each probe. It names the nonce if nothing else is wrong.
     let answer = |response: DeltaDiscoveryResponse| {
-        let bodies = response.resources.iter().filter_map(|resource| resource.resource.as_ref());
-        let is_bad = bodies.into_iter().any(|body| String::from_utf8_lossy(&body.value).contains("invalid"));
+        let bodies = response
+            .resources
+            .iter()
+            .filter_map(|resource| resource.resource.as_ref());
+        let is_bad = bodies
+            .into_iter()
+            .any(|body| String::from_utf8_lossy(&body.value).contains("invalid"));
         let is_probe = response.type_url != kind.type_url();
-        let message = if is_bad { "no".to_owned() } else { response.nonce.clone() };
+        let message = if is_bad {
+            "no".to_owned()
+        } else {
+            response.nonce.clone()
+        };
         DeltaDiscoveryRequest {
-            error_detail: (is_bad || is_probe).then(|| Status { message, ..Status::default() }),
+            error_detail: (is_bad || is_probe).then(|| Status {
+                message,
+                ..Status::default()
+            }),
             type_url: response.type_url,
             response_nonce: response.nonce,
             ..DeltaDiscoveryRequest::default()
         }
     };
     let mut session = Containment::new(with_route("HTTPRoute team/a, invalid 1"));
-    let request = DeltaDiscoveryRequest { type_url: kind.type_url(), ..DeltaDiscoveryRequest::default() };
+    let request = DeltaDiscoveryRequest {
+        type_url: kind.type_url(),
+        ..DeltaDiscoveryRequest::default()
+    };
     let [first] = session.on_request(request).responses.try_into().unwrap();
     let mut queue = VecDeque::from(session.on_request(answer(first)).responses);
     queue.extend(session.on_snapshot(with_route("HTTPRoute team/a, invalid 2")));
     while let Some(response) = queue.pop_front() {
         queue.extend(session.on_request(answer(response)).responses);
     }
-    let parts = Vec::from_iter(session.rejections().into_iter().map(|rejection| rejection.part));
+    let parts = Vec::from_iter(
+        session
+            .rejections()
+            .into_iter()
+            .map(|rejection| rejection.part),
+    );
     assert_eq!(parts, [Some("HTTPRoute team/a".to_owned())]);
     assert!(session.is_accepted());
 }

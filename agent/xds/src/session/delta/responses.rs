@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use agent_envoy_api::envoy::service::discovery::v3::{DeltaDiscoveryResponse, Resource as WireResource};
+use agent_envoy_api::envoy::service::discovery::v3::{
+    DeltaDiscoveryResponse, Resource as WireResource,
+};
 
 use super::{Delta, SentResponse, TypeState};
 use crate::ingress::tls::CERTIFICATE_PREFIX;
@@ -18,9 +20,14 @@ impl Delta {
     ) -> DeltaDiscoveryResponse {
         self.last_nonce += 1;
         let current = self.snapshot.resources(kind);
-        let TypeState { subscription, unacknowledged } = self.types.entry(kind).or_default();
+        let TypeState {
+            subscription,
+            unacknowledged,
+        } = self.types.entry(kind).or_default();
         let mut resources = Vec::new();
-        let sent = names.iter().filter_map(|name| Some((name, current.get(name)?)));
+        let sent = names
+            .iter()
+            .filter_map(|name| Some((name, current.get(name)?)));
         subscription.held.update(current, &names);
         for (name, resource) in sent {
             resources.push(WireResource {
@@ -61,12 +68,19 @@ impl Delta {
         if separate.is_empty() || !names.is_empty() || !removed.is_empty() {
             responses.push(self.respond(kind, names, removed));
         }
-        responses.extend(separate.into_iter().map(|name| self.respond(kind, [name].into(), BTreeSet::new())));
+        responses.extend(
+            separate
+                .into_iter()
+                .map(|name| self.respond(kind, [name].into(), BTreeSet::new())),
+        );
         responses
     }
 
     /// Sends the endpoints of replaced clusters, now or when Envoy subscribes to them.
-    pub(super) fn resend_endpoints(&mut self, replaced: BTreeSet<String>) -> Option<DeltaDiscoveryResponse> {
+    pub(super) fn resend_endpoints(
+        &mut self,
+        replaced: BTreeSet<String>,
+    ) -> Option<DeltaDiscoveryResponse> {
         if !self.is_subscribed(ResourceType::Endpoint) {
             self.replaced_clusters.extend(replaced);
             return None;
@@ -81,7 +95,8 @@ impl Delta {
         mut names: Vec<String>,
     ) -> Option<DeltaDiscoveryResponse> {
         names.retain(|name| self.snapshot.resources(kind).get(name).is_none());
-        (!names.is_empty()).then(|| self.respond(kind, BTreeSet::new(), names.into_iter().collect()))
+        (!names.is_empty())
+            .then(|| self.respond(kind, BTreeSet::new(), names.into_iter().collect()))
     }
 
     /// Sends the current versions of resources again, if they are still subscribed to.
@@ -90,8 +105,12 @@ impl Delta {
         kind: ResourceType,
         names: &[String],
     ) -> Option<DeltaDiscoveryResponse> {
-        let (subscription, current) = (&self.types.get(&kind)?.subscription, self.snapshot.resources(kind));
-        let is_needed = |name: &&String| subscription.contains(name, current) && current.get(name).is_some();
+        let (subscription, current) = (
+            &self.types.get(&kind)?.subscription,
+            self.snapshot.resources(kind),
+        );
+        let is_needed =
+            |name: &&String| subscription.contains(name, current) && current.get(name).is_some();
         let names: BTreeSet<String> = names.iter().filter(is_needed).cloned().collect();
         (!names.is_empty()).then(|| self.respond(kind, names, BTreeSet::new()))
     }

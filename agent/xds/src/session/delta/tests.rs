@@ -1,13 +1,19 @@
 //! Requests and snapshots with the expected responses. `cds +a=1 -b` stands for a response that adds `a` and removes
 //! `b`.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a test fails by panicking"
+)]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ResourceType::{Cluster, Endpoint, Listener};
-use agent_envoy_api::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
+use agent_envoy_api::envoy::service::discovery::v3::{
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse,
+};
 use proptest::prelude::*;
 
 use super::super::fixture::{error_detail, format_resource, resource, snapshot};
@@ -16,13 +22,18 @@ use super::Delta;
 use crate::resource::{ByName, ResourceType, Resources, Snapshot};
 
 fn format_response(response: &DeltaDiscoveryResponse) -> String {
-    let kind = ResourceType::from_type_url(&response.type_url).unwrap().short_name();
+    let kind = ResourceType::from_type_url(&response.type_url)
+        .unwrap()
+        .short_name();
     let added = response.resources.iter().map(|one| {
         let body = format_resource(&one.resource.as_ref().unwrap().value);
         assert_eq!(body.split('=').next(), Some(one.name.as_str()));
         format!(" +{body}")
     });
-    let removed = response.removed_resources.iter().map(|name| format!(" -{name}"));
+    let removed = response
+        .removed_resources
+        .iter()
+        .map(|name| format!(" -{name}"));
     format!("{kind}{}", added.chain(removed).collect::<String>())
 }
 
@@ -34,7 +45,10 @@ struct Stream {
 
 impl Stream {
     fn new(types: &[(ResourceType, &str)]) -> Self {
-        Self { session: Delta::new(snapshot(types)), nonce: String::new() }
+        Self {
+            session: Delta::new(snapshot(types)),
+            nonce: String::new(),
+        }
     }
 
     fn send(&mut self, request: DeltaDiscoveryRequest) -> (Vec<String>, Option<Acknowledgement>) {
@@ -56,18 +70,26 @@ impl Stream {
 
     fn ack(&mut self, kind: ResourceType) -> Option<Acknowledgement> {
         let response_nonce = self.nonce.clone();
-        let (responses, acknowledgement) =
-            self.send(DeltaDiscoveryRequest { response_nonce, ..request(kind, "") });
+        let (responses, acknowledgement) = self.send(DeltaDiscoveryRequest {
+            response_nonce,
+            ..request(kind, "")
+        });
         assert_eq!(responses, [""; 0], "an ACK gets no response");
         acknowledgement
     }
 
     fn nack(&mut self, kind: ResourceType) -> Option<Acknowledgement> {
         let response_nonce = self.nonce.clone();
-        let request =
-            DeltaDiscoveryRequest { response_nonce, error_detail: error_detail(), ..request(kind, "") };
+        let request = DeltaDiscoveryRequest {
+            response_nonce,
+            error_detail: error_detail(),
+            ..request(kind, "")
+        };
         let (responses, acknowledgement) = self.send(request);
-        assert_eq!(responses, [""; 0], "rejected resources are not sent again unchanged");
+        assert_eq!(
+            responses, [""; 0],
+            "rejected resources are not sent again unchanged"
+        );
         acknowledgement
     }
 
@@ -78,12 +100,16 @@ impl Stream {
 }
 
 fn request(kind: ResourceType, names: &str) -> DeltaDiscoveryRequest {
-    let (unsubscribe, subscribe): (Vec<&str>, Vec<&str>) =
-        names.split_whitespace().partition(|name| name.starts_with('-'));
+    let (unsubscribe, subscribe): (Vec<&str>, Vec<&str>) = names
+        .split_whitespace()
+        .partition(|name| name.starts_with('-'));
     DeltaDiscoveryRequest {
         type_url: kind.type_url(),
         resource_names_subscribe: subscribe.into_iter().map(str::to_owned).collect(),
-        resource_names_unsubscribe: unsubscribe.into_iter().map(|name| name[1..].to_owned()).collect(),
+        resource_names_unsubscribe: unsubscribe
+            .into_iter()
+            .map(|name| name[1..].to_owned())
+            .collect(),
         ..DeltaDiscoveryRequest::default()
     }
 }
@@ -94,18 +120,40 @@ const NO_RESPONSE: [&str; 0] = [];
 fn first_request_without_names_subscribes_to_all_clusters() {
     let mut stream = Stream::new(&[(Cluster, "a=1 b=1"), (Endpoint, "a=1")]);
     assert_eq!(stream.subscribe(Cluster, ""), ["cds +a=1 +b=1"]);
-    assert_eq!(stream.subscribe(Cluster, ""), NO_RESPONSE, "only the first request does");
-    assert_eq!(stream.subscribe(Endpoint, ""), NO_RESPONSE, "endpoints have no wildcard by default");
-    assert_eq!(stream.set_snapshot(&[(Cluster, "a=2 b=1 c=1"), (Endpoint, "a=1")]), ["cds +a=2 +c=1"]);
-    assert_eq!(stream.set_snapshot(&[(Cluster, "a=2"), (Endpoint, "a=1")]), ["cds -b -c"]);
+    assert_eq!(
+        stream.subscribe(Cluster, ""),
+        NO_RESPONSE,
+        "only the first request does"
+    );
+    assert_eq!(
+        stream.subscribe(Endpoint, ""),
+        NO_RESPONSE,
+        "endpoints have no wildcard by default"
+    );
+    assert_eq!(
+        stream.set_snapshot(&[(Cluster, "a=2 b=1 c=1"), (Endpoint, "a=1")]),
+        ["cds +a=2 +c=1"]
+    );
+    assert_eq!(
+        stream.set_snapshot(&[(Cluster, "a=2"), (Endpoint, "a=1")]),
+        ["cds -b -c"]
+    );
 }
 
 #[test]
 fn empty_wildcard_subscription_gets_a_response() {
     let mut stream = Stream::new(&[]);
     assert_eq!(stream.subscribe(Listener, ""), ["lds"]);
-    assert_eq!(stream.subscribe(Endpoint, "a"), ["eds -a"], "a missing resource is reported as removed");
-    assert_eq!(stream.set_snapshot(&[(Endpoint, "a=1")]), ["eds +a=1"], "the subscription to it remains");
+    assert_eq!(
+        stream.subscribe(Endpoint, "a"),
+        ["eds -a"],
+        "a missing resource is reported as removed"
+    );
+    assert_eq!(
+        stream.set_snapshot(&[(Endpoint, "a=1")]),
+        ["eds +a=1"],
+        "the subscription to it remains"
+    );
     assert_eq!(stream.set_snapshot(&[(Endpoint, "a=1 b=1")]), NO_RESPONSE);
 }
 
@@ -136,14 +184,21 @@ fn resource_is_sent_again_after_a_repeated_subscription() {
     assert_eq!(stream.subscribe(Endpoint, "-a"), NO_RESPONSE);
     assert_eq!(stream.set_snapshot(&[(Endpoint, "a=2")]), NO_RESPONSE);
     assert_eq!(stream.subscribe(Endpoint, "a"), ["eds +a=2"]);
-    assert_eq!(stream.subscribe(Endpoint, "x -a"), ["eds -x"], "one request subscribes and unsubscribes");
+    assert_eq!(
+        stream.subscribe(Endpoint, "x -a"),
+        ["eds -x"],
+        "one request subscribes and unsubscribes"
+    );
 }
 
 #[test]
 fn subscription_with_a_stale_nonce_is_accepted() {
     let mut stream = Stream::new(&[(Endpoint, "a=1 b=1")]);
     assert_eq!(stream.subscribe(Endpoint, "a"), ["eds +a=1"]);
-    let stale = DeltaDiscoveryRequest { response_nonce: "77".to_owned(), ..request(Endpoint, "b") };
+    let stale = DeltaDiscoveryRequest {
+        response_nonce: "77".to_owned(),
+        ..request(Endpoint, "b")
+    };
     assert_eq!(stream.send(stale), (vec!["eds +b=1".to_owned()], None));
 }
 
@@ -152,16 +207,31 @@ fn reconnected_envoy_gets_only_outdated_resources() {
     let versions = |resources: &[(&str, &str)]| {
         resources
             .iter()
-            .map(|(name, content)| ((*name).to_owned(), resource(name, content).version.to_string()))
+            .map(|(name, content)| {
+                (
+                    (*name).to_owned(),
+                    resource(name, content).version.to_string(),
+                )
+            })
             .collect()
     };
     let mut stream = Stream::new(&[(Cluster, "a=1 b=2"), (Endpoint, "a=1 b=2")]);
     let initial_resource_versions = versions(&[("a", "1"), ("b", "1"), ("gone", "1")]);
-    let first = DeltaDiscoveryRequest { initial_resource_versions, ..request(Cluster, "") };
+    let first = DeltaDiscoveryRequest {
+        initial_resource_versions,
+        ..request(Cluster, "")
+    };
     assert_eq!(stream.send(first).0, ["cds +b=2 -gone"]);
     let initial_resource_versions = versions(&[("a", "1"), ("other", "1")]);
-    let first = DeltaDiscoveryRequest { initial_resource_versions, ..request(Endpoint, "a b") };
-    assert_eq!(stream.send(first).0, ["eds +b=2"], "resources without a subscription are ignored");
+    let first = DeltaDiscoveryRequest {
+        initial_resource_versions,
+        ..request(Endpoint, "a b")
+    };
+    assert_eq!(
+        stream.send(first).0,
+        ["eds +b=2"],
+        "resources without a subscription are ignored"
+    );
     // A replaced cluster needs its endpoints again, also if Envoy has them.
     for endpoints_first in [false, true] {
         let mut stream = Stream::new(&[(Cluster, "a=2"), (Endpoint, "a=1")]);
@@ -184,7 +254,10 @@ fn reconnected_envoy_gets_only_outdated_resources() {
     // Without changes there is no response.
     let mut stream = Stream::new(&[(Cluster, "a=1")]);
     let initial_resource_versions = versions(&[("a", "1")]);
-    let first = DeltaDiscoveryRequest { initial_resource_versions, ..request(Cluster, "") };
+    let first = DeltaDiscoveryRequest {
+        initial_resource_versions,
+        ..request(Cluster, "")
+    };
     assert_eq!(stream.send(first).0, NO_RESPONSE);
     assert_eq!(stream.set_snapshot(&[(Cluster, "a=2")]), ["cds +a=2"]);
 }
@@ -194,8 +267,19 @@ fn response_is_acknowledged_once() {
     let mut stream = Stream::new(&[(Cluster, "a=1")]);
     stream.subscribe(Cluster, "");
     assert!(!stream.session.is_accepted());
-    let version = stream.session.snapshot.resources(Cluster).version().to_string();
-    assert_eq!(stream.ack(Cluster), Some(Acknowledgement::Ack { kind: Cluster, version }));
+    let version = stream
+        .session
+        .snapshot
+        .resources(Cluster)
+        .version()
+        .to_string();
+    assert_eq!(
+        stream.ack(Cluster),
+        Some(Acknowledgement::Ack {
+            kind: Cluster,
+            version
+        })
+    );
     assert!(stream.session.is_accepted());
     assert_eq!(stream.ack(Cluster), None);
 }
@@ -204,13 +288,25 @@ fn response_is_acknowledged_once() {
 fn rejected_resources_are_sent_again_with_the_next_change_of_their_type() {
     let mut stream = Stream::new(&[(Cluster, "a=1 b=1"), (Listener, "l=1")]);
     stream.subscribe(Cluster, "");
-    let rejected = Acknowledgement::Nack { kind: Cluster, error: "no".to_owned() };
+    let rejected = Acknowledgement::Nack {
+        kind: Cluster,
+        error: "no".to_owned(),
+    };
     assert_eq!(stream.nack(Cluster), Some(rejected));
     assert!(!stream.session.is_accepted());
     stream.subscribe(Listener, "");
-    assert_eq!(stream.set_snapshot(&[(Cluster, "a=1 b=1"), (Listener, "l=2")]), ["lds +l=2"]);
-    assert_eq!(stream.set_snapshot(&[(Cluster, "a=1 b=2"), (Listener, "l=2")]), ["cds +a=1 +b=2"]);
-    assert_eq!(stream.set_snapshot(&[(Cluster, "a=1 b=3"), (Listener, "l=2")]), ["cds +b=3"]);
+    assert_eq!(
+        stream.set_snapshot(&[(Cluster, "a=1 b=1"), (Listener, "l=2")]),
+        ["lds +l=2"]
+    );
+    assert_eq!(
+        stream.set_snapshot(&[(Cluster, "a=1 b=2"), (Listener, "l=2")]),
+        ["cds +a=1 +b=2"]
+    );
+    assert_eq!(
+        stream.set_snapshot(&[(Cluster, "a=1 b=3"), (Listener, "l=2")]),
+        ["cds +b=3"]
+    );
 }
 
 #[test]
@@ -254,18 +350,29 @@ fn updates_are_sent_before_removals() {
 #[test]
 fn unknown_types_and_excess_names_are_ignored() {
     let mut stream = Stream::new(&[(Endpoint, "a=1")]);
-    let unknown =
-        DeltaDiscoveryRequest { type_url: "type.googleapis.com/x".to_owned(), ..request(Endpoint, "a") };
+    let unknown = DeltaDiscoveryRequest {
+        type_url: "type.googleapis.com/x".to_owned(),
+        ..request(Endpoint, "a")
+    };
     assert_eq!(stream.send(unknown).0, NO_RESPONSE);
-    let many: String = (0..super::MAX_NAMES + 10).map(|n| format!("n{n} ")).collect();
+    let many: String = (0..super::MAX_NAMES + 10)
+        .map(|n| format!("n{n} "))
+        .collect();
     assert_eq!(stream.subscribe(Endpoint, &many).len(), 1);
-    assert_eq!(stream.subscribe(Endpoint, "a"), NO_RESPONSE, "the limit is reached");
+    assert_eq!(
+        stream.subscribe(Endpoint, "a"),
+        NO_RESPONSE,
+        "the limit is reached"
+    );
 }
 
 #[test]
 fn equal_snapshot_causes_no_response() {
     let same: Arc<Snapshot> = snapshot(&[(Cluster, "a=1"), (Endpoint, "a=1")]);
-    let mut stream = Stream { session: Delta::new(Arc::clone(&same)), nonce: String::new() };
+    let mut stream = Stream {
+        session: Delta::new(Arc::clone(&same)),
+        nonce: String::new(),
+    };
     stream.subscribe(Cluster, "");
     stream.subscribe(Endpoint, "a");
     assert!(stream.session.on_snapshot(same).is_empty());

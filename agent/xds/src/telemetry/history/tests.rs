@@ -4,9 +4,21 @@ use agent_policy::telemetry::{AccessLog, LogFormat, Signals};
 use super::*;
 
 fn settings(number: usize) -> Settings {
-    let log = AccessLog { collector: None, format: LogFormat::Text(None), filter: Some(number.to_string()) };
-    let signals = Signals { logs: vec![log], ..Signals::default() };
-    Settings::new(signals, Signals::default(), &WorkloadInfo::default(), &"east".parse().unwrap())
+    let log = AccessLog {
+        collector: None,
+        format: LogFormat::Text(None),
+        filter: Some(number.to_string()),
+    };
+    let signals = Signals {
+        logs: vec![log],
+        ..Signals::default()
+    };
+    Settings::new(
+        signals,
+        Signals::default(),
+        &WorkloadInfo::default(),
+        &"east".parse().unwrap(),
+    )
 }
 
 fn accepted(numbers: impl IntoIterator<Item = usize>) -> History {
@@ -36,15 +48,23 @@ fn history_keeps_the_latest_distinct_versions() {
 
 #[test]
 fn rejected_settings_are_not_sent_again() {
-    for (mut history, remaining) in [(accepted([1]), settings(1)), (History::default(), Settings::default())]
-    {
+    for (mut history, remaining) in [
+        (accepted([1]), settings(1)),
+        (History::default(), Settings::default()),
+    ] {
         history.propose(settings(2));
         assert!(history.acknowledge(false));
         history.propose(settings(2));
         assert!(!history.acknowledge(true));
-        assert_eq!((history.versions(), history.has_rejected()), (vec![&remaining], true));
+        assert_eq!(
+            (history.versions(), history.has_rejected()),
+            (vec![&remaining], true)
+        );
         history.propose(settings(3));
-        assert_eq!((history.versions().len(), history.has_rejected()), (2, false));
+        assert_eq!(
+            (history.versions().len(), history.has_rejected()),
+            (2, false)
+        );
     }
 }
 

@@ -29,9 +29,15 @@ pub(crate) enum Liveness {
 impl Liveness {
     pub(super) fn new(app: AppProtocol, path: Path, can_fail_over: bool) -> Self {
         match app {
-            AppProtocol::Http2 if path.is_distant() => Self::Always { seconds: DISTANT_HTTP2_SECONDS },
-            AppProtocol::Http2 if path != Path::Direct => Self::Always { seconds: HTTP2_SECONDS },
-            _ if can_fail_over => Self::Idle { seconds: FAILOVER_SECONDS },
+            AppProtocol::Http2 if path.is_distant() => Self::Always {
+                seconds: DISTANT_HTTP2_SECONDS,
+            },
+            AppProtocol::Http2 if path != Path::Direct => Self::Always {
+                seconds: HTTP2_SECONDS,
+            },
+            _ if can_fail_over => Self::Idle {
+                seconds: FAILOVER_SECONDS,
+            },
             _ => Self::Default,
         }
     }
@@ -47,13 +53,21 @@ impl Liveness {
                 keepalive_probes: Some(seconds / 2),
             },
         };
-        UpstreamConnectionOptions { tcp_keepalive: Some(keepalive) }
+        UpstreamConnectionOptions {
+            tcp_keepalive: Some(keepalive),
+        }
     }
 
     pub(super) fn user_timeout(self) -> Option<BindConfig> {
         /// `IPPROTO_TCP` and `TCP_USER_TIMEOUT` on Linux.
         const OPTION: (i64, i64) = (6, 18);
-        let Self::Always { seconds } = self else { return None };
-        Some(bind_option("TCP_USER_TIMEOUT", OPTION, i64::from(seconds) * 1_000))
+        let Self::Always { seconds } = self else {
+            return None;
+        };
+        Some(bind_option(
+            "TCP_USER_TIMEOUT",
+            OPTION,
+            i64::from(seconds) * 1_000,
+        ))
     }
 }

@@ -22,7 +22,11 @@ pub(crate) enum Path {
     /// Nothing.
     Direct,
     /// East-west gateways, for some or all endpoints.
-    Gateways { selection: Selection, is_distant: bool, pool: Pool },
+    Gateways {
+        selection: Selection,
+        is_distant: bool,
+        pool: Pool,
+    },
 }
 
 /// Where the endpoint of a connection is selected.
@@ -52,8 +56,12 @@ impl Path {
         if port.endpoints().all(|endpoint| endpoint.via == Via::Plain) {
             return Self::Direct;
         }
-        let is_outdated =
-            |endpoint: &Endpoint| endpoint.remote.as_ref().is_some_and(|remote| remote.is_outdated);
+        let is_outdated = |endpoint: &Endpoint| {
+            endpoint
+                .remote
+                .as_ref()
+                .is_some_and(|remote| remote.is_outdated)
+        };
         let selection = match has_gateway_target {
             true => Selection::Gateway,
             false if port.endpoints().any(is_outdated) => Selection::ProxyWithOutdatedList,
@@ -61,32 +69,60 @@ impl Path {
         };
         let is_distant = proxy_timing::is_distant(port.connect_timeout);
         let is_http = port.app == AppProtocol::Http || alpn.contains(&HTTP_ALPN);
-        let keeps =
-            |endpoint: &Endpoint| endpoint.remote.as_ref().is_some_and(|it| it.class.keeps_connections());
+        let keeps = |endpoint: &Endpoint| {
+            endpoint
+                .remote
+                .as_ref()
+                .is_some_and(|it| it.class.keeps_connections())
+        };
         let pool = match is_distant && is_http {
             true if port.endpoints().all(keeps) => Pool::Kept,
             true => Pool::Announced,
             false => Pool::Unannounced,
         };
-        Self::Gateways { selection, is_distant, pool }
+        Self::Gateways {
+            selection,
+            is_distant,
+            pool,
+        }
     }
 
     pub(crate) fn has_gateway_target(self) -> bool {
-        matches!(self, Self::Gateways { selection: Selection::Gateway, .. })
+        matches!(
+            self,
+            Self::Gateways {
+                selection: Selection::Gateway,
+                ..
+            }
+        )
     }
 
     pub(super) fn is_distant(self) -> bool {
-        matches!(self, Self::Gateways { is_distant: true, .. })
+        matches!(
+            self,
+            Self::Gateways {
+                is_distant: true,
+                ..
+            }
+        )
     }
 
     pub(super) fn announces_pool(self) -> bool {
-        matches!(self, Self::Gateways { pool: Pool::Announced | Pool::Kept, .. })
+        matches!(
+            self,
+            Self::Gateways {
+                pool: Pool::Announced | Pool::Kept,
+                ..
+            }
+        )
     }
 
     pub(super) fn http1_idle_timeout(self) -> Duration {
         match self {
             Self::Direct => IDLE_TIMEOUT,
-            Self::Gateways { pool: Pool::Kept, .. } => GATEWAY_CONNECTION_DURATION,
+            Self::Gateways {
+                pool: Pool::Kept, ..
+            } => GATEWAY_CONNECTION_DURATION,
             Self::Gateways { .. } => GATEWAY_IDLE_TIMEOUT,
         }
     }
@@ -94,9 +130,10 @@ impl Path {
     pub(super) fn max_connection_duration(self) -> Option<Duration> {
         match self {
             Self::Direct => None,
-            Self::Gateways { selection: Selection::ProxyWithOutdatedList, .. } => {
-                Some(OUTDATED_CONNECTION_DURATION)
-            }
+            Self::Gateways {
+                selection: Selection::ProxyWithOutdatedList,
+                ..
+            } => Some(OUTDATED_CONNECTION_DURATION),
             Self::Gateways { .. } => Some(GATEWAY_CONNECTION_DURATION),
         }
     }

@@ -22,13 +22,24 @@ fn remote(gateway: &str, keeps_connections: bool) -> Endpoint {
         is_outdated: false,
     };
     let expect = ExpectedPeer::AnyOfNamespace(parse("demo"));
-    let via = Via::Mtls { sni: remote.sni(), trust_domain: parse("west.lab"), expect };
-    Endpoint { remote: Some(remote.into()), ..target(gateway, "west", via) }
+    let via = Via::Mtls {
+        sni: remote.sni(),
+        trust_domain: parse("west.lab"),
+        expect,
+    };
+    Endpoint {
+        remote: Some(remote.into()),
+        ..target(gateway, "west", via)
+    }
 }
 
 fn port(app: AppProtocol, round_trip_ms: u32, targets: Vec<Endpoint>) -> PortEndpoints {
-    let connect_timeout = proxy_timing::connect_timeout(Some(RoundTrip::from(round_trip_ms * 1_000)));
-    PortEndpoints { connect_timeout, ..PortEndpoints::new(app, targets) }
+    let connect_timeout =
+        proxy_timing::connect_timeout(Some(RoundTrip::from(round_trip_ms * 1_000)));
+    PortEndpoints {
+        connect_timeout,
+        ..PortEndpoints::new(app, targets)
+    }
 }
 
 #[test]
@@ -38,16 +49,33 @@ fn proxy_keeps_idle_connections_only_if_no_application_can_close_them() {
     let cases = [
         (Http, "istio", 80, keeping(), (true, 20)),
         (Http, "istio", 1, keeping(), (false, 4)),
-        (Http, "istio", 80, remote("192.0.2.2:15443", false), (true, 4)),
-        (Http, "istio", 80, target("10.0.0.1:80", "east", Via::Plain), (true, 4)),
+        (
+            Http,
+            "istio",
+            80,
+            remote("192.0.2.2:15443", false),
+            (true, 4),
+        ),
+        (
+            Http,
+            "istio",
+            80,
+            target("10.0.0.1:80", "east", Via::Plain),
+            (true, 4),
+        ),
         (Undeclared, HTTP_ALPN, 80, keeping(), (true, 20)),
         (Undeclared, "istio", 80, keeping(), (false, 4)),
     ];
     for (app, alpn, round_trip_ms, other, expected) in cases {
         let port = port(app, round_trip_ms, vec![keeping(), other]);
         let path = Path::of_import(&port, false, &[alpn]);
-        let announces = render(&service(String::new(), &port, path, &[alpn])).contains(HTTP_POOL_ALPN);
-        assert_eq!((announces, path.http1_idle_timeout().as_secs()), expected, "{port:?}");
+        let announces =
+            render(&service(String::new(), &port, path, &[alpn])).contains(HTTP_POOL_ALPN);
+        assert_eq!(
+            (announces, path.http1_idle_timeout().as_secs()),
+            expected,
+            "{port:?}"
+        );
     }
 }
 
@@ -56,13 +84,28 @@ fn idle_connection_survives_four_lost_keepalive_probes() {
     let gateways = ["192.0.2.1:15443", "192.0.2.2:15443"].map(|gateway| remote(gateway, false));
     for app in [AppProtocol::Tcp, AppProtocol::Http2] {
         for (round_trip_ms, count) in [(1, 1), (1, 2), (400, 1), (400, 2)] {
-            let cluster = cluster(&port(app, round_trip_ms, gateways.iter().take(count).cloned().collect()));
-            let keepalive = cluster.upstream_connection_options.unwrap().tcp_keepalive.unwrap();
+            let cluster = cluster(&port(
+                app,
+                round_trip_ms,
+                gateways.iter().take(count).cloned().collect(),
+            ));
+            let keepalive = cluster
+                .upstream_connection_options
+                .unwrap()
+                .tcp_keepalive
+                .unwrap();
             assert!(keepalive.keepalive_probes > Some(4));
-            let fifth_probe = keepalive.keepalive_time.unwrap() + 4 * keepalive.keepalive_interval.unwrap();
-            for option in cluster.upstream_bind_config.unwrap_or_default().socket_options {
+            let fifth_probe =
+                keepalive.keepalive_time.unwrap() + 4 * keepalive.keepalive_interval.unwrap();
+            for option in cluster
+                .upstream_bind_config
+                .unwrap_or_default()
+                .socket_options
+            {
                 let earliest_ms = i64::from(fifth_probe) * 1_000;
-                assert!(matches!(option.value, Some(socket_option::Value::IntValue(ms)) if ms > earliest_ms));
+                assert!(
+                    matches!(option.value, Some(socket_option::Value::IntValue(ms)) if ms > earliest_ms)
+                );
             }
         }
     }
@@ -71,8 +114,14 @@ fn idle_connection_survives_four_lost_keepalive_probes() {
 #[test]
 fn only_distant_clusters_have_the_large_window() {
     for (round_trip_ms, expected) in [(1, false), (80, true)] {
-        let cluster =
-            cluster(&port(AppProtocol::Http2, round_trip_ms, vec![remote("192.0.2.1:15443", false)]));
-        assert_eq!(render(&cluster).contains(&DISTANT_STREAM_WINDOW.to_string()), expected);
+        let cluster = cluster(&port(
+            AppProtocol::Http2,
+            round_trip_ms,
+            vec![remote("192.0.2.1:15443", false)],
+        ));
+        assert_eq!(
+            render(&cluster).contains(&DISTANT_STREAM_WINDOW.to_string()),
+            expected
+        );
     }
 }

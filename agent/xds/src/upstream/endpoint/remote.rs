@@ -14,7 +14,9 @@ use crate::common::messages::{address, struct_of};
 /// Adds the gateways to an endpoint whose address is a placeholder.
 pub(super) fn set_gateways(gateways: &[SocketAddr], endpoint: &mut eds::LbEndpoint) {
     if let Some(eds::lb_endpoint::HostIdentifier::Endpoint(host)) = &mut endpoint.host_identifier {
-        let gateway = |gateway: &_| eds::endpoint::AdditionalAddress { address: Some(address(*gateway)) };
+        let gateway = |gateway: &_| eds::endpoint::AdditionalAddress {
+            address: Some(address(*gateway)),
+        };
         host.additional_addresses = gateways.iter().map(gateway).collect();
     }
 }
@@ -26,5 +28,9 @@ pub(super) fn apply(remote: &RemoteEndpoint, cluster: &ClusterId, endpoint: &mut
     }
     // The placeholder changes with the gateways, but clients must keep their endpoint.
     let key = struct_of("hash_key", &format!("{cluster}/{}", remote.selector.id));
-    endpoint.metadata.get_or_insert_default().filter_metadata.insert("envoy.lb".to_owned(), key);
+    endpoint
+        .metadata
+        .get_or_insert_default()
+        .filter_metadata
+        .insert("envoy.lb".to_owned(), key);
 }

@@ -10,7 +10,9 @@ struct AfterPolls(u32, Option<TunnelStream>);
 
 impl Mover for AfterPolls {
     fn poll_move(&mut self, cx: &mut Context<'_>, _: usize) -> Poll<Option<TunnelStream>> {
-        let Some(remaining) = self.0.checked_sub(1) else { return Poll::Ready(self.1.take()) };
+        let Some(remaining) = self.0.checked_sub(1) else {
+            return Poll::Ready(self.1.take());
+        };
         self.0 = remaining;
         cx.waker().wake_by_ref();
         Poll::Pending
@@ -44,9 +46,18 @@ async fn connection_keeps_its_data_whenever_it_moves() {
         let [(up, client), (down, server)] = [(old.0, new.0), (old.1, new.1)].map(|(old, new)| {
             let mut data = vec![0; random.random_range(0..3) * random.random_range(0..10_000)];
             random.fill_bytes(&mut data);
-            (data.clone(), tokio::spawn(exchange(moving(old, random.random_range(0..400), Some(new)), data)))
+            (
+                data.clone(),
+                tokio::spawn(exchange(
+                    moving(old, random.random_range(0..400), Some(new)),
+                    data,
+                )),
+            )
         });
-        assert!(server.await.unwrap() == up && client.await.unwrap() == down, "seed {seed}");
+        assert!(
+            server.await.unwrap() == up && client.await.unwrap() == down,
+            "seed {seed}"
+        );
     }
 }
 
@@ -56,5 +67,8 @@ async fn failed_move_is_a_reset_and_not_the_end_of_the_data() {
     let (old, new) = (session.connect().await, session.connect().await);
     let (mut client, mut server) = (moving(old.0, 0, None), moving(old.1, 0, Some(new.1)));
     server.write_all(b"lost").await.unwrap();
-    assert_eq!(client.read_u8().await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    assert_eq!(
+        client.read_u8().await.unwrap_err().kind(),
+        ErrorKind::ConnectionReset
+    );
 }

@@ -16,23 +16,38 @@ const MIB: usize = 1024 * 1024;
 async fn connect(budget: &WindowBudget) -> (TunnelStream, TunnelStream) {
     let ((near, far), load) = (tokio::io::duplex(MIB), Arc::<SessionLoad>::default());
     let (requests, mut session) = client_options().handshake(near).await.unwrap();
-    let (mut window, mut ticks) = (ReceiveWindow::new(Arc::clone(&load), budget.clone()), interval(SECOND));
+    let (mut window, mut ticks) = (
+        ReceiveWindow::new(Arc::clone(&load), budget.clone()),
+        interval(SECOND),
+    );
     tokio::spawn(poll_fn(move |cx| {
         while ticks.poll_tick(cx).is_ready() {
-            let timing = Timing { round_trip: SECOND, slowest: SECOND };
+            let timing = Timing {
+                round_trip: SECOND,
+                slowest: SECOND,
+            };
             window.adjust(timing, |size| session.set_initial_window_size(size).is_ok());
             window.release();
         }
         Pin::new(&mut session).poll(cx)
     }));
-    let (client, server) = Session { requests, accepted: serve(far) }.connect().await;
+    let (client, server) = Session {
+        requests,
+        accepted: serve(far),
+    }
+    .connect()
+    .await;
     (client.with_lease(load.lease()), server)
 }
 
 async fn download((client, server): &mut (TunnelStream, TunnelStream), bytes: usize) {
     let (sent, mut received) = (vec![0; bytes], vec![0; bytes]);
-    let both = async { tokio::try_join!(server.write_all(&sent), client.read_exact(&mut received)) };
-    timeout(SECOND * 60, both).await.expect("the window stays closed").unwrap();
+    let both =
+        async { tokio::try_join!(server.write_all(&sent), client.read_exact(&mut received)) };
+    timeout(SECOND * 60, both)
+        .await
+        .expect("the window stays closed")
+        .unwrap();
 }
 
 #[tokio::test(start_paused = true)]

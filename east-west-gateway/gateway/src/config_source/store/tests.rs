@@ -6,17 +6,36 @@ use super::*;
 
 fn message(version: &str) -> wire::GatewayConfig {
     let (cluster, trust_domain) = ("east".to_owned(), "east.lab".to_owned());
-    wire::GatewayConfig { version: version.to_owned(), cluster, trust_domain, ..Default::default() }
+    wire::GatewayConfig {
+        version: version.to_owned(),
+        cluster,
+        trust_domain,
+        ..Default::default()
+    }
 }
 
 fn save(store: &mut Store, version: &str, base: Option<&str>) -> Result<(), FileError> {
     let config = GatewayConfig::try_from(message(version)).unwrap();
-    let patch = base.map(|base| wire::GatewayConfig { base_version: base.to_owned(), ..message(version) });
-    store.save_configuration(&AppliedConfig { version: version.to_owned(), config }, patch.as_ref())
+    let patch = base.map(|base| wire::GatewayConfig {
+        base_version: base.to_owned(),
+        ..message(version)
+    });
+    store.save_configuration(
+        &AppliedConfig {
+            version: version.to_owned(),
+            config,
+        },
+        patch.as_ref(),
+    )
 }
 
 fn versions(store: &Store) -> Vec<String> {
-    store.load_configuration().unwrap().into_iter().map(|message| message.version).collect()
+    store
+        .load_configuration()
+        .unwrap()
+        .into_iter()
+        .map(|message| message.version)
+        .collect()
 }
 
 #[test]
@@ -28,15 +47,27 @@ fn stored_configuration_is_restored_and_damage_detected() {
     assert_eq!(store.load_configuration().unwrap(), [message("a")]);
 
     let path = directory.path().join("configuration");
-    assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(
+        std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
+        0o600
+    );
     std::fs::write(&path, [HEADER_1, &message("old").encode_to_vec()].concat()).unwrap();
     assert_eq!(store.load_configuration().unwrap(), [message("old")]);
     std::fs::write(&path, "isthmus-gateway configuration 9\n").unwrap();
-    assert!(matches!(store.load_configuration(), Err(StoreError::Version(_))));
+    assert!(matches!(
+        store.load_configuration(),
+        Err(StoreError::Version(_))
+    ));
     std::fs::write(&path, "something else").unwrap();
-    assert!(matches!(store.load_configuration(), Err(StoreError::UnknownFormat(_))));
+    assert!(matches!(
+        store.load_configuration(),
+        Err(StoreError::UnknownFormat(_))
+    ));
     std::fs::write(&path, [HEADER, &[0xff, 0xff]].concat()).unwrap();
-    assert!(matches!(store.load_configuration(), Err(StoreError::Damaged { .. })));
+    assert!(matches!(
+        store.load_configuration(),
+        Err(StoreError::Damaged { .. })
+    ));
 }
 
 #[test]
@@ -81,6 +112,9 @@ fn identity_file_needs_certificate_and_key() {
     assert!(store.load_identity().unwrap().is_none());
     for text in ["", KEY_START, "\u{fffd}"] {
         std::fs::write(directory.path().join("identity.pem"), text).unwrap();
-        assert!(matches!(store.load_identity(), Err(StoreError::Identity { .. })), "{text}");
+        assert!(
+            matches!(store.load_identity(), Err(StoreError::Identity { .. })),
+            "{text}"
+        );
     }
 }

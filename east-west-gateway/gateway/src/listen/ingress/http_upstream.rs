@@ -71,13 +71,17 @@ impl<'a> HttpUpstream<'a> {
 
     fn restart_timeout_if_idle(&mut self) {
         if self.exchange.is_idle() {
-            self.idle_timeout.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
+            self.idle_timeout
+                .as_mut()
+                .reset(Instant::now() + IDLE_TIMEOUT);
         }
     }
 
     /// Closes an idle connection after its timeout, or if the endpoint has ended it.
     fn disconnect_if_stale(&mut self, cx: &mut Context<'_>) {
-        let (State::Connected(server), true) = (&self.state, self.exchange.is_idle()) else { return };
+        let (State::Connected(server), true) = (&self.state, self.exchange.is_idle()) else {
+            return;
+        };
         let is_stale = match server.poll_peek(cx, &mut ReadBuf::new(&mut [0])) {
             // Some servers send the status 408 before they close. An HTTP/2 server can speak first.
             Poll::Ready(Ok(1..)) => self.has_client_sent,
@@ -98,7 +102,11 @@ impl<'a> HttpUpstream<'a> {
 }
 
 impl AsyncRead for HttpUpstream<'_> {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         this.disconnect_if_stale(cx);
         match &mut this.state {
@@ -108,7 +116,8 @@ impl AsyncRead for HttpUpstream<'_> {
             State::Connected(server) => {
                 let before = buf.filled().len();
                 ready!(Pin::new(server).poll_read(cx, buf))?;
-                this.exchange.observe_response(buf.filled().get(before..).unwrap_or_default());
+                this.exchange
+                    .observe_response(buf.filled().get(before..).unwrap_or_default());
                 this.restart_timeout_if_idle();
                 Poll::Ready(Ok(()))
             }
@@ -118,7 +127,11 @@ impl AsyncRead for HttpUpstream<'_> {
 }
 
 impl AsyncWrite for HttpUpstream<'_> {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        data: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         this.disconnect_if_stale(cx);
         loop {
@@ -126,7 +139,8 @@ impl AsyncWrite for HttpUpstream<'_> {
                 State::Connected(server) => {
                     let written = ready!(Pin::new(server).poll_write(cx, data))?;
                     this.has_client_sent = true;
-                    this.exchange.observe_request(data.get(..written).unwrap_or_default());
+                    this.exchange
+                        .observe_request(data.get(..written).unwrap_or_default());
                     this.restart_timeout_if_idle();
                     return Poll::Ready(Ok(written));
                 }
@@ -154,7 +168,9 @@ impl AsyncWrite for HttpUpstream<'_> {
                 this.exchange.observe_end();
                 ready!(Pin::new(server).poll_shutdown(cx))?;
             }
-            State::Disconnected | State::Connecting(_) => this.enter(State::Ending(Cursor::default()), cx),
+            State::Disconnected | State::Connecting(_) => {
+                this.enter(State::Ending(Cursor::default()), cx)
+            }
             State::Ending(_) => {}
         }
         Poll::Ready(Ok(()))

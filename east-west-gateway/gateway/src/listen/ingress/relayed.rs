@@ -22,7 +22,11 @@ pub(crate) struct Relayed {
 
 impl Relayed {
     /// To an endpoint of this cluster.
-    pub(super) fn to_endpoint(sides: [Side; 2], tracked: TrackedConnection, admitted: Admitted) -> Box<Self> {
+    pub(super) fn to_endpoint(
+        sides: [Side; 2],
+        tracked: TrackedConnection,
+        admitted: Admitted,
+    ) -> Box<Self> {
         Box::new(Self {
             sides,
             tracked,
@@ -41,7 +45,14 @@ impl Relayed {
         bytes: Option<Bytes>,
     ) -> Box<Self> {
         let bytes = Some(bytes.unwrap_or_default());
-        Box::new(Self { sides, tracked, mode: Mode::Forward, bytes, _admitted, permit: None })
+        Box::new(Self {
+            sides,
+            tracked,
+            mode: Mode::Forward,
+            bytes,
+            _admitted,
+            permit: None,
+        })
     }
 
     /// Adds its part of the connection limit.
@@ -52,7 +63,13 @@ impl Relayed {
 
     /// Forwards data until the connection ends. A reference, because a future contains its arguments twice.
     pub(crate) async fn run(&mut self, proxy: &ProxyState) {
-        let Self { sides: [client, server], tracked, mode, bytes, .. } = self;
+        let Self {
+            sides: [client, server],
+            tracked,
+            mode,
+            bytes,
+            ..
+        } = self;
         let _open = proxy.metrics.connection_opened(Direction::Ingress, *mode);
         let bytes = bytes.get_or_insert_with(|| proxy.metrics.bytes(Direction::Ingress));
         let outcome = if *mode == Mode::Forward || client.is_proxied() {
@@ -60,7 +77,15 @@ impl Relayed {
             Box::pin(copy_tls(proxy, [client, server], bytes, tracked)).await
         } else {
             let (client, server) = (&mut client.stream, &mut server.stream);
-            relay::relay(client, server, bytes, &proxy.relay_limits, tracked, relay::reset_both).await
+            relay::relay(
+                client,
+                server,
+                bytes,
+                &proxy.relay_limits,
+                tracked,
+                relay::reset_both,
+            )
+            .await
         };
         proxy.metrics.connection_closed(outcome.label());
     }

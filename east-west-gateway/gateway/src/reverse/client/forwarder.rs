@@ -75,15 +75,28 @@ pub(super) struct Forwarder<'a> {
 
 impl<'a> Forwarder<'a> {
     pub(super) fn new(proxy: &'a Arc<ProxyState>, cluster: ClusterId, domain: TrustDomain) -> Self {
-        lock(&proxy.reverse_to.0).entry(cluster.clone()).or_default();
-        let (replicas, retired) =
-            (watch::Sender::new([ReplicaId::default()].into()), proxy.draining.child_token().into());
-        Self { proxy, cluster, domain, replicas, retired }
+        lock(&proxy.reverse_to.0)
+            .entry(cluster.clone())
+            .or_default();
+        let (replicas, retired) = (
+            watch::Sender::new([ReplicaId::default()].into()),
+            proxy.draining.child_token().into(),
+        );
+        Self {
+            proxy,
+            cluster,
+            domain,
+            replicas,
+            retired,
+        }
     }
 
     pub(super) async fn keep_sessions(self) -> Infallible {
-        let (mut changes, mut kept, mut running) =
-            (self.replicas.subscribe(), BTreeSet::new(), FuturesUnordered::new());
+        let (mut changes, mut kept, mut running) = (
+            self.replicas.subscribe(),
+            BTreeSet::new(),
+            FuturesUnordered::new(),
+        );
         loop {
             for replica in changes.borrow_and_update().iter().copied() {
                 if kept.len() < MAX_SESSIONS && kept.insert(replica) {
@@ -107,7 +120,11 @@ impl<'a> Forwarder<'a> {
             let Err(error) = self.serve(replica, patience, &mut open).await;
             let is_early_silence =
                 matches!(error, SessionError::Silent(_)) && began_at.elapsed() < STABLE_AFTER;
-            patience = if is_early_silence { (patience * 2).min(MAX_PATIENCE) } else { 1 };
+            patience = if is_early_silence {
+                (patience * 2).min(MAX_PATIENCE)
+            } else {
+                1
+            };
             let (cluster, cause) = (&self.cluster, chain(&error).to_string());
             if open.take().is_some() {
                 if !matches!(error, SessionError::Silent(_)) {
@@ -132,12 +149,23 @@ impl<'a> Forwarder<'a> {
             let stream = async {
                 let mut stream = path.connect(address, limit).await?;
                 stream
-                    .write_all(&Header { replica, ticket: None }.encode())
+                    .write_all(
+                        &Header {
+                            replica,
+                            ticket: None,
+                        }
+                        .encode(),
+                    )
                     .await
                     .map_err(DialError::Connect)?;
                 Ok(stream)
             };
-            let target = MtlsTarget { address, sni: SERVER_NAME, trust_domain: &self.domain, expect };
+            let target = MtlsTarget {
+                address,
+                sni: SERVER_NAME,
+                trust_domain: &self.domain,
+                expect,
+            };
             dial::handshake(stream, target, self.proxy.credentials(), limit, &["istio"]).await
         };
         connect_any(self.proxy, &self.cluster, None, handshake).await
@@ -151,11 +179,15 @@ impl<'a> Forwarder<'a> {
         open: &mut Option<Open<'a>>,
     ) -> Result<Infallible, SessionError> {
         let (peer, (stream, server)) = self.connect(replica).await?;
-        let (path, mut stream, mut pings) =
-            (self.proxy.peers.path(&peer), framed(stream), interval(PING_INTERVAL));
+        let (path, mut stream, mut pings) = (
+            self.proxy.peers.path(&peer),
+            framed(stream),
+            interval(PING_INTERVAL),
+        );
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // A new session costs little and ends no connection, so it follows a short silence.
-        let next_deadline = || Instant::now() + PING_INTERVAL + path.timing().attempt_delay() * patience;
+        let next_deadline =
+            || Instant::now() + PING_INTERVAL + path.timing().attempt_delay() * patience;
         let mut deadline = next_deadline();
         loop {
             let message = tokio::select! {
@@ -181,8 +213,12 @@ impl<'a> Forwarder<'a> {
                 );
                 continue;
             }
-            let replicas: BTreeSet<_> =
-                notice.replicas.into_iter().take(MAX_GATEWAYS).map(ReplicaId).collect();
+            let replicas: BTreeSet<_> = notice
+                .replicas
+                .into_iter()
+                .take(MAX_GATEWAYS)
+                .map(ReplicaId)
+                .collect();
             // Without a list, the agent of that cluster knows no ready gateway at present.
             if !replicas.is_empty() {
                 send_if_changed(&self.replicas, replicas);
@@ -218,6 +254,8 @@ impl<'a> Open<'a> {
 
 impl Drop for Open<'_> {
     fn drop(&mut self) {
-        lock(&self.0.0).entry(self.1.clone()).and_modify(|count| *count = count.saturating_sub(1));
+        lock(&self.0.0)
+            .entry(self.1.clone())
+            .and_modify(|count| *count = count.saturating_sub(1));
     }
 }

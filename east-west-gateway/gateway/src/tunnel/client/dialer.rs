@@ -49,20 +49,32 @@ struct OwnedTarget {
 }
 
 impl Dials {
-    pub(super) fn set_target(&mut self, MtlsTarget { sni, trust_domain, expect, .. }: MtlsTarget<'_>) {
-        if self
-            .target
-            .as_ref()
-            .is_none_or(|it| (&*it.sni, &it.trust_domain, &it.expect) != (sni, trust_domain, expect))
-        {
-            let (sni, trust_domain, expect) = (sni.to_owned(), trust_domain.clone(), expect.clone());
-            self.target = Some(Arc::new(OwnedTarget { sni, trust_domain, expect }));
+    pub(super) fn set_target(
+        &mut self,
+        MtlsTarget {
+            sni,
+            trust_domain,
+            expect,
+            ..
+        }: MtlsTarget<'_>,
+    ) {
+        if self.target.as_ref().is_none_or(|it| {
+            (&*it.sni, &it.trust_domain, &it.expect) != (sni, trust_domain, expect)
+        }) {
+            let (sni, trust_domain, expect) =
+                (sni.to_owned(), trust_domain.clone(), expect.clone());
+            self.target = Some(Arc::new(OwnedTarget {
+                sni,
+                trust_domain,
+                expect,
+            }));
         }
     }
 
     /// Whether the address has a gateway of a release without sessions.
     pub(super) fn lacks_sessions(&self) -> bool {
-        self.met_old_gateway_at.is_some_and(|at| at.elapsed() < OLD_GATEWAY_TIME)
+        self.met_old_gateway_at
+            .is_some_and(|at| at.elapsed() < OLD_GATEWAY_TIME)
     }
 
     /// Whether a further handshake would probably yield no session.
@@ -80,9 +92,14 @@ impl Pool {
     pub(super) fn dial_urgently(self: &Arc<Self>, target: MtlsTarget<'_>) -> DialResult {
         let (timing, dials) = (self.path.timing(), &mut self.lock().dials);
         let max_age = timing.attempt_delay();
-        let max_urgent =
-            if timing.needs_own_sessions() && !dials.is_paused() { MAX_SPREAD } else { MAX_URGENT };
-        dials.urgent.retain(|(began_at, result)| !result.initialized() && began_at.elapsed() < max_age);
+        let max_urgent = if timing.needs_own_sessions() && !dials.is_paused() {
+            MAX_SPREAD
+        } else {
+            MAX_URGENT
+        };
+        dials
+            .urgent
+            .retain(|(began_at, result)| !result.initialized() && began_at.elapsed() < max_age);
         if dials.urgent.len() >= max_urgent
             && let Some((_, result)) = dials.urgent.choose(&mut rand::rng())
         {
@@ -100,16 +117,27 @@ impl Pool {
         if dials.is_paused() {
             return;
         }
-        for _ in dials.running..count.min(MAX_RUNNING).min(MAX_SESSIONS.saturating_sub(state.sessions.len()))
+        for _ in dials.running
+            ..count
+                .min(MAX_RUNNING)
+                .min(MAX_SESSIONS.saturating_sub(state.sessions.len()))
         {
-            let Ok(permit) = Arc::clone(&self.context.spares).try_acquire_owned() else { return };
+            let Ok(permit) = Arc::clone(&self.context.spares).try_acquire_owned() else {
+                return;
+            };
             self.spawn_dial(dials, Some(permit));
         }
     }
 
-    fn spawn_dial(self: &Arc<Self>, dials: &mut Dials, permit: Option<OwnedSemaphorePermit>) -> DialResult {
+    fn spawn_dial(
+        self: &Arc<Self>,
+        dials: &mut Dials,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> DialResult {
         let result = DialResult::default();
-        let Some(target) = dials.target.clone() else { return result };
+        let Some(target) = dials.target.clone() else {
+            return result;
+        };
         let (pool, published) = (Arc::clone(self), Arc::clone(&result));
         dials.running += 1;
         self.context.tasks.spawn("session handshake", async move {
@@ -130,17 +158,33 @@ impl Pool {
     /// `None` if the gateway supports no sessions.
     async fn dial(
         self: &Arc<Self>,
-        OwnedTarget { sni, trust_domain, expect }: &OwnedTarget,
+        OwnedTarget {
+            sni,
+            trust_domain,
+            expect,
+        }: &OwnedTarget,
         permit: Option<OwnedSemaphorePermit>,
     ) -> Result<Option<Arc<Session>>, DialError> {
-        let target = MtlsTarget { address: self.address, sni, trust_domain, expect };
+        let target = MtlsTarget {
+            address: self.address,
+            sni,
+            trust_domain,
+            expect,
+        };
         let identity = self.context.identity.get();
-        let (stream, server) =
-            dial::connect_gateway(&self.path, target, self.context.credentials(), self.step_timeout())
-                .await?;
+        let (stream, server) = dial::connect_gateway(
+            &self.path,
+            target,
+            self.context.credentials(),
+            self.step_timeout(),
+        )
+        .await?;
         if stream.get_ref().1.alpn_protocol() != Some(TUNNEL_ALPN.as_bytes()) {
             return Ok(None);
         }
-        Session::start(self, (stream, server), identity, permit).await.map(Some).map_err(DialError::Connect)
+        Session::start(self, (stream, server), identity, permit)
+            .await
+            .map(Some)
+            .map_err(DialError::Connect)
     }
 }

@@ -61,8 +61,19 @@ enum Reservation {
 impl ClientMover {
     pub(super) fn new(pool: &Arc<Pool>, session: &Session, token: MoveToken) -> Self {
         let (pool, load) = (Arc::downgrade(pool), Arc::clone(&session.load));
-        let origin = Origin { pool, load, gateway: session.gateway, token };
-        Self { origin, bytes: 0, period_start: Instant::now(), threshold: BUSY_BYTES, attempt: None }
+        let origin = Origin {
+            pool,
+            load,
+            gateway: session.gateway,
+            token,
+        };
+        Self {
+            origin,
+            bytes: 0,
+            period_start: Instant::now(),
+            threshold: BUSY_BYTES,
+            attempt: None,
+        }
     }
 }
 
@@ -75,13 +86,20 @@ impl Mover for ClientMover {
         if self.attempt.is_none() && self.bytes < self.threshold {
             return Poll::Pending;
         }
-        let limit = if self.threshold < BULK_BYTES { MAX_RESERVED - BULK_SESSIONS } else { MAX_RESERVED };
-        let attempt = self.attempt.get_or_insert_with(|| Box::pin(self.origin.clone().try_move(limit)));
+        let limit = if self.threshold < BULK_BYTES {
+            MAX_RESERVED - BULK_SESSIONS
+        } else {
+            MAX_RESERVED
+        };
+        let attempt = self
+            .attempt
+            .get_or_insert_with(|| Box::pin(self.origin.clone().try_move(limit)));
         match ready!(attempt.as_mut().poll(cx)) {
             Outcome::Moved(stream) => Poll::Ready(Some(*stream)),
             Outcome::Stays => Poll::Ready(None),
             Outcome::RetryLater => {
-                (self.attempt, self.bytes, self.threshold) = (None, 0, BULK_BYTES.min(self.threshold * 2));
+                (self.attempt, self.bytes, self.threshold) =
+                    (None, 0, BULK_BYTES.min(self.threshold * 2));
                 Poll::Pending
             }
         }
@@ -118,7 +136,11 @@ impl Origin {
             }
         }
         // If only other gateways have answered, this one has probably left its load balancer.
-        if wrong_gateways.is_empty() { Outcome::RetryLater } else { Outcome::Stays }
+        if wrong_gateways.is_empty() {
+            Outcome::RetryLater
+        } else {
+            Outcome::Stays
+        }
     }
 
     fn reserve(&self, pool: &Arc<Pool>, limit: usize, wrong_gateways: &[GatewayId]) -> Reservation {
@@ -140,8 +162,10 @@ impl Origin {
                 return Reservation::Current;
             }
             // Another id can be the same gateway with a renewed certificate.
-            if let Some(session) =
-                state.unreserved().filter(is_available).min_by_key(|it| it.gateway != self.gateway)
+            if let Some(session) = state
+                .unreserved()
+                .filter(is_available)
+                .min_by_key(|it| it.gateway != self.gateway)
             {
                 let lease = session.load.lease();
                 session.load.reserve();
@@ -150,6 +174,10 @@ impl Origin {
         }
         let running = state.dials.running();
         pool.dial_spares(&mut state, running + 1);
-        if state.dials.running() > 0 { Reservation::Pending } else { Reservation::Denied }
+        if state.dials.running() > 0 {
+            Reservation::Pending
+        } else {
+            Reservation::Denied
+        }
     }
 }

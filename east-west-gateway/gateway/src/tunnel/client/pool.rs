@@ -45,7 +45,10 @@ pub struct PoolContext {
 
 impl PoolContext {
     pub(super) fn credentials(&self) -> Credentials<'_> {
-        Credentials { identity: &self.identity, bundles: &self.bundles }
+        Credentials {
+            identity: &self.identity,
+            bundles: &self.bundles,
+        }
     }
 }
 
@@ -83,16 +86,24 @@ pub struct PoolStatus {
 
 impl PoolState {
     pub(super) fn unreserved(&self) -> impl Iterator<Item = &Arc<Session>> {
-        self.sessions.iter().filter(|session| !session.load.is_reserved())
+        self.sessions
+            .iter()
+            .filter(|session| !session.load.is_reserved())
     }
 
     fn candidates(&self) -> (Vec<&Arc<Session>>, Vec<Candidate>) {
         let now = Instant::now();
-        self.unreserved().map(|session| (session, session.candidate(now))).unzip()
+        self.unreserved()
+            .map(|session| (session, session.candidate(now)))
+            .unzip()
     }
 
     fn gateways(&self) -> usize {
-        self.sessions.iter().map(|session| session.gateway).collect::<BTreeSet<_>>().len()
+        self.sessions
+            .iter()
+            .map(|session| session.gateway)
+            .collect::<BTreeSet<_>>()
+            .len()
     }
 
     fn remove(&mut self, session: &Arc<Session>) {
@@ -103,7 +114,13 @@ impl PoolState {
 impl Pool {
     /// A pool without sessions.
     pub fn new(address: SocketAddr, path: PeerPath, context: Arc<PoolContext>) -> Self {
-        Self { path: Arc::new(path), address, context, changed: Notify::new(), state: Mutex::default() }
+        Self {
+            path: Arc::new(path),
+            address,
+            context,
+            changed: Notify::new(),
+            state: Mutex::default(),
+        }
     }
 
     /// Counts the sessions.
@@ -112,8 +129,14 @@ impl Pool {
         let sessions = &state.sessions;
         PoolStatus {
             open: sessions.len(),
-            reserved: sessions.iter().filter(|session| session.load.is_reserved()).count(),
-            stalled: sessions.iter().filter(|session| session.is_stalled()).count(),
+            reserved: sessions
+                .iter()
+                .filter(|session| session.load.is_reserved())
+                .count(),
+            stalled: sessions
+                .iter()
+                .filter(|session| session.is_stalled())
+                .count(),
             gateways: state.gateways(),
         }
     }
@@ -129,7 +152,11 @@ impl Pool {
         target: MtlsTarget<'_>,
     ) -> Result<Option<(Arc<Session>, Lease)>, DialError> {
         if self.is_crowded() {
-            let _slow = timeout(self.path.timing().connect_time(), self.dial_urgently(target).wait()).await;
+            let _slow = timeout(
+                self.path.timing().connect_time(),
+                self.dial_urgently(target).wait(),
+            )
+            .await;
         }
         // The second handshake is for a certificate that was renewed during the first.
         for _ in 0..2 {
@@ -145,12 +172,16 @@ impl Pool {
                     (Poll::Ready(leased), _) => return Ok(leased),
                     (Poll::Pending, None) => changed.await,
                     (Poll::Pending, Some(Ok(()))) => break,
-                    (Poll::Pending, Some(Err(error))) => return Err(DialError::Shared(Arc::clone(error))),
+                    (Poll::Pending, Some(Err(error))) => {
+                        return Err(DialError::Shared(Arc::clone(error)));
+                    }
                 }
             }
         }
         // The gateway has closed both sessions at once, as it does if it rejects our certificate.
-        Err(DialError::Connect(std::io::ErrorKind::ConnectionAborted.into()))
+        Err(DialError::Connect(
+            std::io::ErrorKind::ConnectionAborted.into(),
+        ))
     }
 
     fn is_crowded(&self) -> bool {
@@ -173,10 +204,16 @@ impl Pool {
         state.turn = state.turn.wrapping_add(1);
         loop {
             let (sessions, candidates) = state.candidates();
-            let index = placement::place(&candidates, self.path.timing().needs_own_sessions(), state.turn)?;
+            let index = placement::place(
+                &candidates,
+                self.path.timing().needs_own_sessions(),
+                state.turn,
+            )?;
             let session = Arc::clone(sessions.get(index)?);
             if session.is_current(self.context.credentials())
-                && target.expect.accepts(target.trust_domain, &session.server.id)
+                && target
+                    .expect
+                    .accepts(target.trust_domain, &session.server.id)
             {
                 return Some(session);
             }
@@ -188,7 +225,10 @@ impl Pool {
     pub(super) fn add_spares(self: &Arc<Self>, target: MtlsTarget<'_>) {
         let mut state = self.lock();
         state.dials.set_target(target);
-        let missing = placement::missing(&state.candidates().1, self.path.timing().needs_own_sessions());
+        let missing = placement::missing(
+            &state.candidates().1,
+            self.path.timing().needs_own_sessions(),
+        );
         self.dial_spares(&mut state, missing);
     }
 
@@ -206,7 +246,10 @@ impl Pool {
         }
         if session.load.is_reserved() || state.unreserved().any(is_young) {
             state.remove(session);
-        } else if state.refreshed_at.is_none_or(|at| at.elapsed() >= MAX_EMPTY_AGE) {
+        } else if state
+            .refreshed_at
+            .is_none_or(|at| at.elapsed() >= MAX_EMPTY_AGE)
+        {
             state.refreshed_at = Some(Instant::now());
             // A load balancer can select one gateway several times.
             let count = (state.gateways() * 2).saturating_sub(1);

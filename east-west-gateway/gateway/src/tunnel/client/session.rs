@@ -50,23 +50,44 @@ impl Session {
         permit: Option<OwnedSemaphorePermit>,
     ) -> io::Result<Arc<Self>> {
         let activity = stream.get_mut().0.get_mut().begin_session();
-        let (requests, mut connection) =
-            client_options().handshake(BatchedIo::new(stream)).await.map_err(io::Error::other)?;
-        let (pings, load) = (connection.ping_pong().expect("the connection is new"), Arc::default());
+        let (requests, mut connection) = client_options()
+            .handshake(BatchedIo::new(stream))
+            .await
+            .map_err(io::Error::other)?;
+        let (pings, load) = (
+            connection.ping_pong().expect("the connection is new"),
+            Arc::default(),
+        );
         let (path, windows) = (Arc::clone(&pool.path), pool.context.windows.clone());
         let monitor = Monitor::start(pings, activity, path, Arc::clone(&load), windows);
-        let gateway =
-            GatewayId(BuildHasherDefault::<DefaultHasher>::new().hash_one(server.serial.to_string()));
+        let gateway = GatewayId(
+            BuildHasherDefault::<DefaultHasher>::new().hash_one(server.serial.to_string()),
+        );
         let (began_at, is_stalled) = (Instant::now(), watch::Sender::new(false));
-        let session = Arc::new(Self { requests, server, gateway, identity, load, began_at, is_stalled });
-        let owner = Owner { pool: Arc::downgrade(pool), session: Arc::downgrade(&session), _permit: permit };
-        pool.context.tasks.spawn("session", run(Box::new(connection), monitor, owner));
+        let session = Arc::new(Self {
+            requests,
+            server,
+            gateway,
+            identity,
+            load,
+            began_at,
+            is_stalled,
+        });
+        let owner = Owner {
+            pool: Arc::downgrade(pool),
+            session: Arc::downgrade(&session),
+            _permit: permit,
+        };
+        pool.context
+            .tasks
+            .spawn("session", run(Box::new(connection), monitor, owner));
         Ok(session)
     }
 
     /// Whether both certificates are still right for new connections.
     pub(super) fn is_current(&self, credentials: Credentials<'_>) -> bool {
-        credentials.identity.get().as_ref().map(Arc::as_ptr) == self.identity.as_ref().map(Arc::as_ptr)
+        credentials.identity.get().as_ref().map(Arc::as_ptr)
+            == self.identity.as_ref().map(Arc::as_ptr)
             && credentials.bundles.load().still_trusts(&self.server)
     }
 
@@ -84,7 +105,12 @@ impl Session {
     }
 
     pub(super) async fn stalled(&self) {
-        let _sender_is_in_self = self.is_stalled.subscribe().wait_for(|is_stalled| *is_stalled).await.is_ok();
+        let _sender_is_in_self = self
+            .is_stalled
+            .subscribe()
+            .wait_for(|is_stalled| *is_stalled)
+            .await
+            .is_ok();
     }
 
     /// Opens a stream, and waits for the response.
@@ -93,9 +119,17 @@ impl Session {
         request: Request<()>,
         lease: Lease,
     ) -> Result<(response::Parts, TunnelStream), h2::Error> {
-        let (response, to_server) = self.requests.clone().ready().await?.send_request(request, false)?;
+        let (response, to_server) = self
+            .requests
+            .clone()
+            .ready()
+            .await?
+            .send_request(request, false)?;
         let (response, from_server) = response.await?.into_parts();
-        Ok((response, TunnelStream::new(to_server, from_server).with_lease(lease)))
+        Ok((
+            response,
+            TunnelStream::new(to_server, from_server).with_lease(lease),
+        ))
     }
 }
 
@@ -107,10 +141,17 @@ struct Owner {
 }
 
 /// Runs a session. Dropping `connection` resets the remaining streams.
-async fn run(mut connection: Box<Connection<BatchedIo<PeerStream>>>, mut monitor: Monitor, owner: Owner) {
+async fn run(
+    mut connection: Box<Connection<BatchedIo<PeerStream>>>,
+    mut monitor: Monitor,
+    owner: Owner,
+) {
     let is_dead = poll_fn(|cx| {
         if let Poll::Ready(result) = Pin::new(&mut *connection).poll(cx) {
-            tracing::debug!(error = result.err().map(display), "session with a gateway ended");
+            tracing::debug!(
+                error = result.err().map(display),
+                "session with a gateway ended"
+            );
             return Poll::Ready(false);
         }
         loop {
@@ -121,7 +162,9 @@ async fn run(mut connection: Box<Connection<BatchedIo<PeerStream>>>, mut monitor
         }
     })
     .await;
-    let Some(pool) = owner.pool.upgrade() else { return };
+    let Some(pool) = owner.pool.upgrade() else {
+        return;
+    };
     if is_dead {
         pool.record_dead_session();
     }
@@ -132,8 +175,13 @@ async fn run(mut connection: Box<Connection<BatchedIo<PeerStream>>>, mut monitor
 
 impl Owner {
     fn update(&self, is_stalled: bool) {
-        let (Some(pool), Some(session)) = (self.pool.upgrade(), self.session.upgrade()) else { return };
-        if session.is_stalled.send_if_modified(|state| std::mem::replace(state, is_stalled) != is_stalled) {
+        let (Some(pool), Some(session)) = (self.pool.upgrade(), self.session.upgrade()) else {
+            return;
+        };
+        if session
+            .is_stalled
+            .send_if_modified(|state| std::mem::replace(state, is_stalled) != is_stalled)
+        {
             pool.changed.notify_waiters();
         }
         pool.retire_if_due(&session);

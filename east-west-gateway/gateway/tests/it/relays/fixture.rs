@@ -21,18 +21,34 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) async fn start(pki: &TestPki, config: GatewayConfig, replicas: usize, limits: Limits) -> Self {
-        let (agent, directory) = (FakeAgent::start(pki, "v0", &config).await, tempfile::tempdir().unwrap());
+    pub(super) async fn start(
+        pki: &TestPki,
+        config: GatewayConfig,
+        replicas: usize,
+        limits: Limits,
+    ) -> Self {
+        let (agent, directory) = (
+            FakeAgent::start(pki, "v0", &config).await,
+            tempfile::tempdir().unwrap(),
+        );
         let mut gateways = Vec::new();
         for number in 0..replicas {
-            let gateway =
-                TestGateway::start_with(&agent.address, &directory.path().join(number.to_string()), limits)
-                    .await;
+            let gateway = TestGateway::start_with(
+                &agent.address,
+                &directory.path().join(number.to_string()),
+                limits,
+            )
+            .await;
             gateway.ready().await;
             gateway.wait_applied("v0").await;
             gateways.push(gateway);
         }
-        Self { gateways, config, agent, _directory: directory }
+        Self {
+            gateways,
+            config,
+            agent,
+            _directory: directory,
+        }
     }
 
     pub(super) async fn change(&mut self, version: &str, change: impl FnOnce(&mut GatewayConfig)) {
@@ -59,32 +75,58 @@ pub(super) fn echo() -> ServicePortId {
 
 /// The server name of `demo/echo` in `west`.
 pub(super) fn name_in_west() -> String {
-    echo().subset_sni(&ClusterTag::prepend(Some(ClusterTag::of(&parse("west"))), ""))
+    echo().subset_sni(&ClusterTag::prepend(
+        Some(ClusterTag::of(&parse("west"))),
+        "",
+    ))
 }
 
 impl Relay {
     /// Returns when each replica has a reverse session.
-    pub(super) async fn start(pki: &TestPki, backend: SocketAddr, replicas: usize, limits: Limits) -> Self {
+    pub(super) async fn start(
+        pki: &TestPki,
+        backend: SocketAddr,
+        replicas: usize,
+        limits: Limits,
+    ) -> Self {
         let mut south = Cluster::start(pki, pki.config("south"), replicas, limits).await;
-        let internal = south.gateways.iter().filter_map(|gateway| gateway.addresses.internal).collect();
+        let internal = south
+            .gateways
+            .iter()
+            .filter_map(|gateway| gateway.addresses.internal)
+            .collect();
         let allow = |config: &mut GatewayConfig| {
             config.paths.internal_addresses = internal;
             config.paths.reverse_from = [ReverseCluster::entry(parse("west"), true)].into();
         };
         south.change("v1", allow).await;
-        let addresses = || south.gateways.iter().map(|gateway| gateway.addresses.ingress).collect();
+        let addresses = || {
+            south
+                .gateways
+                .iter()
+                .map(|gateway| gateway.addresses.ingress)
+                .collect()
+        };
         let public = Balancer::start(addresses(), Duration::ZERO).await;
         // Always the first replica, as with a load balancer that selects by source address.
         let nat = Balancer::start(vec![south.gateways[0].addresses.ingress], Duration::ZERO).await;
 
         let mut config = pki.config("west");
-        config.ingress.insert(echo(), route(&["east", "south"], false, &[backend]));
+        config
+            .ingress
+            .insert(echo(), route(&["east", "south"], false, &[backend]));
         config.paths.reverse_to = [(parse("south"), [nat.address].into())].into();
         let west = Cluster::start(pki, config, 1, Limits::default()).await;
-        let is_open =
-            async || west.gateways[0].proxy.reverse_to.counts() == [(parse("south"), replicas)].into();
+        let is_open = async || {
+            west.gateways[0].proxy.reverse_to.counts() == [(parse("south"), replicas)].into()
+        };
         eventually(DEADLINE, is_open).await.unwrap();
-        Self { south, west, public, nat }
+        Self {
+            south,
+            west,
+            public,
+            nat,
+        }
     }
 }
 
@@ -99,8 +141,20 @@ pub(super) async fn importer(pki: &TestPki, relays: &[SocketAddr]) -> (Cluster, 
     };
     let (mut config, vip) = (pki.config("east"), vip());
     config.peers = [(parse("west"), BTreeSet::from_iter(relays.iter().copied()))].into();
-    config.paths.relay_addresses =
-        [(parse("west"), relays.iter().map(|address| (*address, parse("south"))).collect())].into();
-    config.egress.insert(port("demo/echo", 18_080), outbound(vip, relays.iter().map(target).collect()));
-    (Cluster::start(pki, config, 1, Limits::default()).await, (vip, 18_080).into())
+    config.paths.relay_addresses = [(
+        parse("west"),
+        relays
+            .iter()
+            .map(|address| (*address, parse("south")))
+            .collect(),
+    )]
+    .into();
+    config.egress.insert(
+        port("demo/echo", 18_080),
+        outbound(vip, relays.iter().map(target).collect()),
+    );
+    (
+        Cluster::start(pki, config, 1, Limits::default()).await,
+        (vip, 18_080).into(),
+    )
 }

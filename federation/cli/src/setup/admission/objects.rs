@@ -30,9 +30,15 @@ pub(super) struct Plan {
 
 /// The objects without the CRDs, whose validation is slow and the same in each cluster.
 pub(super) fn parse(manifests: &str) -> Result<Vec<Value>, Failure> {
-    let mut objects: Vec<Value> = serde_saphyr::from_multiple(manifests)
-        .map_err(|error| Failure::new(Kind::Refused, format!("helm printed invalid manifests: {error}")))?;
-    objects.retain(|object| !object.name().is_empty() && object.text("/kind") != "CustomResourceDefinition");
+    let mut objects: Vec<Value> = serde_saphyr::from_multiple(manifests).map_err(|error| {
+        Failure::new(
+            Kind::Refused,
+            format!("helm printed invalid manifests: {error}"),
+        )
+    })?;
+    objects.retain(|object| {
+        !object.name().is_empty() && object.text("/kind") != "CustomResourceDefinition"
+    });
     Ok(objects)
 }
 
@@ -41,7 +47,11 @@ fn namespace_of(object: &Value) -> &str {
 }
 
 pub(super) fn with_namespaces(objects: &[Value]) -> Vec<Value> {
-    let names: BTreeSet<&str> = objects.iter().map(namespace_of).filter(|name| !name.is_empty()).collect();
+    let names: BTreeSet<&str> = objects
+        .iter()
+        .map(namespace_of)
+        .filter(|name| !name.is_empty())
+        .collect();
     let namespaces = names
         .into_iter()
         .map(|name| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}));
@@ -51,12 +61,21 @@ pub(super) fn with_namespaces(objects: &[Value]) -> Vec<Value> {
 impl Plan {
     pub(super) fn new(objects: &[Value], existing: &[Value], system_namespace: &str) -> Self {
         let contains = |list: &[Value], kind: &str, namespace: &str, name: &str| {
-            list.iter().any(|it| (it.text("/kind"), namespace_of(it), it.name()) == (kind, namespace, name))
+            list.iter().any(|it| {
+                (it.text("/kind"), namespace_of(it), it.name()) == (kind, namespace, name)
+            })
         };
-        let is_missing = |kind: &str, namespace: &str, name: &str| !contains(existing, kind, namespace, name);
-        let namespace =
-            if is_missing("Namespace", "", system_namespace) { STAND_IN } else { system_namespace };
-        let mut plan = Self { namespace: namespace.to_owned(), ..Self::default() };
+        let is_missing =
+            |kind: &str, namespace: &str, name: &str| !contains(existing, kind, namespace, name);
+        let namespace = if is_missing("Namespace", "", system_namespace) {
+            STAND_IN
+        } else {
+            system_namespace
+        };
+        let mut plan = Self {
+            namespace: namespace.to_owned(),
+            ..Self::default()
+        };
         for object in objects {
             let (kind, own) = (object.text("/kind"), namespace_of(object));
             let place = if own == system_namespace {
@@ -80,7 +99,8 @@ impl Plan {
                     ("priorityClassName", "PriorityClass", "", ""),
                 ] {
                     let name = pod.text(&format!("/spec/{field}"));
-                    if contains(objects, kind, namespace, name) && is_missing(kind, namespace, name) {
+                    if contains(objects, kind, namespace, name) && is_missing(kind, namespace, name)
+                    {
                         pod = merged([&pod, &json!({"spec": {field: substitute}})]);
                     }
                 }
@@ -95,11 +115,16 @@ impl Plan {
 fn pod(workload: &Value) -> Value {
     let template = workload.at("/spec/template");
     let claims = workload.list("/spec/volumeClaimTemplates").iter();
-    let claims = claims
-        .map(|claim| json!({"name": claim.name(), "persistentVolumeClaim": {"claimName": claim.name()}}));
-    let volumes: Vec<Value> = template.list("/spec/volumes").iter().cloned().chain(claims).collect();
-    let identity =
-        json!({"name": format!("{}-dry-run", workload.name()), "namespace": namespace_of(workload)});
+    let claims = claims.map(
+        |claim| json!({"name": claim.name(), "persistentVolumeClaim": {"claimName": claim.name()}}),
+    );
+    let volumes: Vec<Value> = template
+        .list("/spec/volumes")
+        .iter()
+        .cloned()
+        .chain(claims)
+        .collect();
+    let identity = json!({"name": format!("{}-dry-run", workload.name()), "namespace": namespace_of(workload)});
     json!({
         "apiVersion": "v1",
         "kind": "Pod",
@@ -141,8 +166,14 @@ pub(super) fn import(namespace: &str, values: &Value, facts: &Facts) -> [Value; 
 
 /// The errors of `kubectl create`, without its warnings and prefixes.
 pub(super) fn reasons(failure: &str) -> String {
-    let lines = failure.strip_prefix("kubectl create failed: ").unwrap_or(failure).lines();
+    let lines = failure
+        .strip_prefix("kubectl create failed: ")
+        .unwrap_or(failure)
+        .lines();
     let errors = lines.filter(|line| !line.starts_with("Warning: "));
-    let errors = errors.map(|line| line.split_once("\"STDIN\": ").map_or(line, |(_, reason)| reason));
+    let errors = errors.map(|line| {
+        line.split_once("\"STDIN\": ")
+            .map_or(line, |(_, reason)| reason)
+    });
     errors.collect::<Vec<_>>().join("\n  ")
 }

@@ -25,9 +25,18 @@ pub(super) enum Observation {
 
 impl Observation {
     pub(super) fn new(name: &ClusterId, catalog: &CatalogView) -> Self {
-        let Some(own) = catalog.view.clusters.get(name) else { return Self::Unclear };
-        let link = |from: &ClusterId, to: &ClusterId| catalog.failover_inputs.get(from)?.links.get(to);
-        let others = || catalog.view.clusters.values().filter(|other| other.id != *name);
+        let Some(own) = catalog.view.clusters.get(name) else {
+            return Self::Unclear;
+        };
+        let link =
+            |from: &ClusterId, to: &ClusterId| catalog.failover_inputs.get(from)?.links.get(to);
+        let others = || {
+            catalog
+                .view
+                .clusters
+                .values()
+                .filter(|other| other.id != *name)
+        };
         // A link keeps its round trip while it is down.
         let has_answered = |link: &Link| link.round_trip.is_some() && link.relays.is_empty();
         if others().any(|other| link(&other.id, name).is_some_and(has_answered)) {
@@ -35,17 +44,24 @@ impl Observation {
         }
         let addresses = own.gateway_host_ports();
         if addresses.is_empty() {
-            return Self::NoAddress(format!("the Service {GATEWAY} in {name} has had no address"));
+            return Self::NoAddress(format!(
+                "the Service {GATEWAY} in {name} has had no address"
+            ));
         }
         if others().next().is_none() {
             return Self::Reachable;
         }
         let is_one_way = |other: &&Cluster| {
             matches!(other.lease, Lease::Held { .. })
-                && link(name, &other.id).is_some_and(|link| link.is_reachable() && has_answered(link))
-                && link(&other.id, name).is_some_and(|link| !link.is_reachable() || !link.relays.is_empty())
+                && link(name, &other.id)
+                    .is_some_and(|link| link.is_reachable() && has_answered(link))
+                && link(&other.id, name)
+                    .is_some_and(|link| !link.is_reachable() || !link.relays.is_empty())
         };
-        let names: Vec<String> = others().filter(is_one_way).map(|other| other.id.to_string()).collect();
+        let names: Vec<String> = others()
+            .filter(is_one_way)
+            .map(|other| other.id.to_string())
+            .collect();
         if names.is_empty() {
             return Self::Unclear;
         }
@@ -67,7 +83,11 @@ pub(super) fn may_detect(values: &Value) -> bool {
 
 /// The values after a detection. For a member, the cause can be an outage, and a deleted load balancer would not get its address back.
 pub(super) fn without_inbound(is_member: bool, services: &[Value]) -> Value {
-    if is_member && services.iter().any(|service| !service.list("/status/loadBalancer/ingress").is_empty()) {
+    if is_member
+        && services
+            .iter()
+            .any(|service| !service.list("/status/loadBalancer/ingress").is_empty())
+    {
         return json!({"connectivity": {"inbound": false, "keepServiceType": true}});
     }
     json!({"connectivity": {"inbound": false}})
@@ -79,11 +99,18 @@ pub(super) fn may_be_starting(service: &Value, facts: &Facts) -> bool {
     let is_node = |entry: &Value| facts.node_rank(entry.text("/ip")).is_some();
     service.text("/spec/type") == "LoadBalancer"
         && !service.list("/metadata/finalizers").is_empty()
-        && !service.list("/status/loadBalancer/ingress").iter().any(is_node)
+        && !service
+            .list("/status/loadBalancer/ingress")
+            .iter()
+            .any(is_node)
 }
 
 /// Why the cluster `name` must keep its inbound address, if these `given` values remove it.
-pub(crate) fn needs_inbound(name: &ClusterId, given: &Value, view: &FederationView) -> Option<Failure> {
+pub(crate) fn needs_inbound(
+    name: &ClusterId,
+    given: &Value,
+    view: &FederationView,
+) -> Option<Failure> {
     if has_inbound(given) {
         return None;
     }
@@ -102,11 +129,17 @@ pub(super) fn outdated(name: &ClusterId, view: &FederationView) -> Option<&'stat
         Some(_) => others().all(is_outdated),
         None => view.clusters.get(name).is_some_and(is_outdated),
     };
-    is_outdated.then_some("a federation server or all other clusters run a release without reverse sessions")
+    is_outdated.then_some(
+        "a federation server or all other clusters run a release without reverse sessions",
+    )
 }
 
 /// Warnings about the relays in the `values` of the cluster `name`. They can still join or opt in later.
-pub(crate) fn unusable_relays(name: &ClusterId, values: &Value, view: &FederationView) -> Vec<Failure> {
+pub(crate) fn unusable_relays(
+    name: &ClusterId,
+    values: &Value,
+    view: &FederationView,
+) -> Vec<Failure> {
     let warning = |relay: ClusterId| {
         let opt_in = "isthmus join --context CONTEXT --relay";
         let (cause, next) = match view.clusters.get(&relay) {
@@ -119,15 +152,28 @@ pub(crate) fn unusable_relays(name: &ClusterId, values: &Value, view: &Federatio
                 "or a federation server runs a release without relays",
                 format!("isthmus upgrade, and then: {opt_in}"),
             ),
-            Some(known) if known.has_no_inbound() => {
-                ("has no inbound address", "name another cluster with --relays".to_owned())
-            }
-            Some(_) => ("has not opted in", format!("with the context of {relay}: {opt_in}")),
+            Some(known) if known.has_no_inbound() => (
+                "has no inbound address",
+                "name another cluster with --relays".to_owned(),
+            ),
+            Some(_) => (
+                "has not opted in",
+                format!("with the context of {relay}: {opt_in}"),
+            ),
         };
-        Some(problem(format!("no connections reach {name} through {relay} yet: {relay} {cause}"), next))
+        Some(problem(
+            format!("no connections reach {name} through {relay} yet: {relay} {cause}"),
+            next,
+        ))
     };
-    let relays = values.list("/connectivity/relays").iter().filter_map(|relay| relay.as_str()?.parse().ok());
-    relays.filter(|relay| relay != name).filter_map(warning).collect()
+    let relays = values
+        .list("/connectivity/relays")
+        .iter()
+        .filter_map(|relay| relay.as_str()?.parse().ok());
+    relays
+        .filter(|relay| relay != name)
+        .filter_map(warning)
+        .collect()
 }
 
 #[cfg(test)]

@@ -15,12 +15,19 @@ fn failed_checks(objects: &[Value], values: &Value) -> Vec<Check> {
 
 #[test]
 fn each_row_has_a_source_an_earlier_base_and_a_line_in_the_guide() {
-    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations/platforms.md");
+    let guide = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/operations/platforms.md"
+    );
     let guide = std::fs::read_to_string(guide).unwrap();
     let mut earlier = Vec::new();
     for row in &TABLE.platforms {
         assert!(!row.sources.is_empty(), "{}", row.name);
-        assert!(row.base.iter().all(|base| earlier.contains(&base)), "{}", row.name);
+        assert!(
+            row.base.iter().all(|base| earlier.contains(&base)),
+            "{}",
+            row.name
+        );
         assert!(guide.contains(&format!("`{}`", row.name)), "{}", row.name);
         earlier.push(&row.name);
     }
@@ -35,7 +42,10 @@ fn chosen_platform_replaces_the_detected_one_but_not_the_cni() {
     assert_eq!(Platform::detect(&objects, &[]).names(), ["k3s", "cilium"]);
     let chosen = Platform::detect(&objects, &["gke-cloud-dns".to_owned()]);
     assert_eq!(chosen.names(), ["gke-cloud-dns", "cilium"]);
-    assert_eq!(chosen.values().text("/ambient/cni/binDir"), "/home/kubernetes/bin");
+    assert_eq!(
+        chosen.values().text("/ambient/cni/binDir"),
+        "/home/kubernetes/bin"
+    );
     assert!(chosen.load_balancer().is_some());
 }
 
@@ -54,26 +64,56 @@ fn socket_load_balancer_fails_only_with_proxies() {
     let cilium = |data| config("ConfigMap", "cilium-config", "data", data);
     let calico = |spec| config("FelixConfiguration", "default", "spec", spec);
     for (objects, fails) in [
-        (cilium(json!({"kube-proxy-replacement": "true", "bpf-lb-sock": "false"})), true),
-        (cilium(json!({"kube-proxy-replacement": "false", "bpf-lb-sock": "true"})), true),
-        (cilium(json!({"kube-proxy-replacement": "true", "bpf-lb-sock-hostns-only": "true"})), false),
-        (cilium(json!({"kube-proxy-replacement": "false", "cni-exclusive": "true"})), false),
+        (
+            cilium(json!({"kube-proxy-replacement": "true", "bpf-lb-sock": "false"})),
+            true,
+        ),
+        (
+            cilium(json!({"kube-proxy-replacement": "false", "bpf-lb-sock": "true"})),
+            true,
+        ),
+        (
+            cilium(json!({"kube-proxy-replacement": "true", "bpf-lb-sock-hostns-only": "true"})),
+            false,
+        ),
+        (
+            cilium(json!({"kube-proxy-replacement": "false", "cni-exclusive": "true"})),
+            false,
+        ),
         (calico(json!({"bpfEnabled": true})), true),
-        (calico(json!({"bpfEnabled": true, "bpfConnectTimeLoadBalancing": "Disabled"})), false),
+        (
+            calico(json!({"bpfEnabled": true, "bpfConnectTimeLoadBalancing": "Disabled"})),
+            false,
+        ),
         (calico(json!({"bpfConnectTimeLoadBalancing": "TCP"})), false),
     ] {
         let found = failed_checks(&objects, &json!({"sidecars": {"enabled": true}}));
-        assert_eq!(found, Vec::from_iter(fails.then_some(Check::SocketLb)), "{objects:?}");
+        assert_eq!(
+            found,
+            Vec::from_iter(fails.then_some(Check::SocketLb)),
+            "{objects:?}"
+        );
         assert_eq!(failed_checks(&objects, &json!({})), []);
     }
 }
 
 #[test]
 fn exclusive_cilium_fails_only_with_the_cni_plugin() {
-    let objects = config("ConfigMap", "cilium-config", "data", json!({"cni-exclusive": "true"}));
-    assert_eq!(failed_checks(&objects, &json!({"ambient": {"enabled": true}})), [Check::Cni]);
+    let objects = config(
+        "ConfigMap",
+        "cilium-config",
+        "data",
+        json!({"cni-exclusive": "true"}),
+    );
     assert_eq!(
-        failed_checks(&objects, &json!({"ambient": {"enabled": true, "cni": {"enabled": false}}})),
+        failed_checks(&objects, &json!({"ambient": {"enabled": true}})),
+        [Check::Cni]
+    );
+    assert_eq!(
+        failed_checks(
+            &objects,
+            &json!({"ambient": {"enabled": true, "cni": {"enabled": false}}})
+        ),
         []
     );
 }
@@ -85,7 +125,10 @@ fn installed_release_gets_only_the_values_of_unused_features() {
     assert_eq!(applicable(&suggested, &release), suggested);
     release.version = Some("0.1.0".to_owned());
     release.values = json!({"sidecars": {"enabled": true}});
-    assert_eq!(applicable(&suggested, &release), json!({"ambient": {"cni": {"binDir": "/bin"}}}));
+    assert_eq!(
+        applicable(&suggested, &release),
+        json!({"ambient": {"cni": {"binDir": "/bin"}}})
+    );
     release.values = json!({"ambient": {"enabled": true}});
     assert_eq!(applicable(&suggested, &release), json!({}));
 }

@@ -14,8 +14,7 @@ fn node(provider: &str) -> Value {
 }
 
 fn kind_cluster() -> Vec<Value> {
-    let default =
-        json!({"name": "standard", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}});
+    let default = json!({"name": "standard", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}});
     let service = |name, port| json!({"kind": "Service", "metadata": {"namespace": "isthmus-system", "name": name}, "spec": {"ports": [{"nodePort": port}]}});
     vec![
         node("kind://docker/west/west-control-plane"),
@@ -67,10 +66,22 @@ fn values_that_do_not_suit_the_cluster_are_named() {
             json!({"network": "east"}),
             "west and east are both in the network east, but have pods in 10.244.0.0/24",
         ),
-        (json!({"server": {"vips": {"v4": "10.244.0.0/16"}}}), "addresses of pods in west, 10.244.0.0/24"),
-        (json!({"server": {"vips": {"v4": "10.96.7.0/24"}}}), "addresses of Services in west, 10.96.0.0/16"),
-        (json!({"server": {"vips": {"v4": "172.16.0.0/12"}}}), "addresses of nodes in west, 172.18.0.2/32"),
-        (json!({"server": {"storage": {"className": "fast"}}}), "west has no StorageClass fast"),
+        (
+            json!({"server": {"vips": {"v4": "10.244.0.0/16"}}}),
+            "addresses of pods in west, 10.244.0.0/24",
+        ),
+        (
+            json!({"server": {"vips": {"v4": "10.96.7.0/24"}}}),
+            "addresses of Services in west, 10.96.0.0/16",
+        ),
+        (
+            json!({"server": {"vips": {"v4": "172.16.0.0/12"}}}),
+            "addresses of nodes in west, 172.18.0.2/32",
+        ),
+        (
+            json!({"server": {"storage": {"className": "fast"}}}),
+            "west has no StorageClass fast",
+        ),
         (
             json!({"connectivity": {"inbound": false}, "gateway": {"service": {"nodePort": 31_000}}}),
             "west cannot run a federation server without an inbound address",
@@ -81,7 +92,10 @@ fn values_that_do_not_suit_the_cluster_are_named() {
         ),
     ] {
         let found = causes(&kind_cluster(), &given);
-        assert!(matches!(found.as_slice(), [cause] if cause.contains(expected)), "{given}: {found:?}");
+        assert!(
+            matches!(found.as_slice(), [cause] if cause.contains(expected)),
+            "{given}: {found:?}"
+        );
     }
 }
 
@@ -89,7 +103,9 @@ fn values_that_do_not_suit_the_cluster_are_named() {
 fn empty_cluster_has_all_its_problems_reported() {
     let found = causes(&[], &json!({})).join("\n");
     assert!(
-        ["no ready node", "no default StorageClass", "(check nodes)"].iter().all(|part| found.contains(part)),
+        ["no ready node", "no default StorageClass", "(check nodes)"]
+            .iter()
+            .all(|part| found.contains(part)),
         "{found}"
     );
 }
@@ -98,34 +114,56 @@ fn empty_cluster_has_all_its_problems_reported() {
 fn only_node_ports_need_a_node_with_an_internal_address() {
     let mut objects = kind_cluster();
     objects[0]["status"]["addresses"] = json!([{"type": "ExternalIP", "address": "192.0.2.9"}]);
-    assert!(causes(&objects, &json!({})).concat().contains("no ready node with an internal address"));
+    assert!(
+        causes(&objects, &json!({}))
+            .concat()
+            .contains("no ready node with an internal address")
+    );
     let balancer = json!({"service": {"type": "LoadBalancer"}});
-    assert_eq!(causes(&objects, &json!({"server": balancer, "gateway": balancer})), [""; 0]);
+    assert_eq!(
+        causes(&objects, &json!({"server": balancer, "gateway": balancer})),
+        [""; 0]
+    );
 }
 
 #[test]
 fn addresses_of_pods_decide_without_pod_ranges() {
     let slice = |address| json!({"kind": "EndpointSlice", "endpoints": [{"addresses": [address], "targetRef": {"kind": "Pod"}}]});
-    let dual_stack =
-        json!({"kind": "Node", "status": {"addresses": [{"type": "InternalIP", "address": "2001:db8::1"}]}});
-    let listen =
-        |address| Facts::new(vec![dual_stack.clone(), slice(address)]).values()["listenAddress"].clone();
-    assert_eq!(["2001:db8::7", "2001:db8::1", "10.0.0.7"].map(listen), ["[::]", "0.0.0.0", "0.0.0.0"]);
+    let dual_stack = json!({"kind": "Node", "status": {"addresses": [{"type": "InternalIP", "address": "2001:db8::1"}]}});
+    let listen = |address| {
+        Facts::new(vec![dual_stack.clone(), slice(address)]).values()["listenAddress"].clone()
+    };
+    assert_eq!(
+        ["2001:db8::7", "2001:db8::1", "10.0.0.7"].map(listen),
+        ["[::]", "0.0.0.0", "0.0.0.0"]
+    );
     let objects = [kind_cluster(), vec![slice("247.240.3.4")]].concat();
-    assert!(causes(&objects, &json!({})).concat().contains("addresses of pods in west, 247.240.3.4/32"));
+    assert!(
+        causes(&objects, &json!({}))
+            .concat()
+            .contains("addresses of pods in west, 247.240.3.4/32")
+    );
 }
 
 #[test]
 fn cluster_domain_comes_from_the_corefile() {
     for (line, expected) in [
-        ("kubernetes corp.internal. in-addr.arpa ip6.arpa {", "corp.internal"),
+        (
+            "kubernetes corp.internal. in-addr.arpa ip6.arpa {",
+            "corp.internal",
+        ),
         ("kubernetes 10.0.0.0/8 corp.internal", "corp.internal"),
         ("kubernetes corp.internal cluster.local in-addr.arpa {", ""),
         ("# kubernetes corp.internal", ""),
         ("kubernetes {", ""),
     ] {
-        let config = json!({"kind": "ConfigMap", "data": {"Corefile": format!(".:53 {{\n    {line}\n}}")}});
-        assert_eq!(Facts::new(vec![config]).values().text("/clusterDomain"), expected, "{line}");
+        let config =
+            json!({"kind": "ConfigMap", "data": {"Corefile": format!(".:53 {{\n    {line}\n}}")}});
+        assert_eq!(
+            Facts::new(vec![config]).values().text("/clusterDomain"),
+            expected,
+            "{line}"
+        );
     }
 }
 
@@ -133,9 +171,14 @@ fn cluster_domain_comes_from_the_corefile() {
 fn foreign_cpu_and_default_deny_are_warnings_until_the_values_handle_them() {
     let mut objects = kind_cluster();
     objects.push(json!({"kind": "Node", "status": {"nodeInfo": {"architecture": "s390x"}}}));
-    objects.push(json!({"kind": "NetworkPolicy", "metadata": {"name": "deny"}, "spec": {"podSelector": {}}}));
+    objects.push(
+        json!({"kind": "NetworkPolicy", "metadata": {"name": "deny"}, "spec": {"podSelector": {}}}),
+    );
     let found = causes(&objects, &json!({})).concat();
-    assert!(found.contains("has s390x nodes") && found.contains("deny in west isolates"), "{found}");
+    assert!(
+        found.contains("has s390x nodes") && found.contains("deny in west isolates"),
+        "{found}"
+    );
     let values = json!({"networkPolicy": {"enabled": true}, "agent": {"nodeSelector": {"kubernetes.io/arch": "amd64"}}});
     assert_eq!(causes(&objects, &values), [""; 0]);
 }
@@ -143,7 +186,8 @@ fn foreign_cpu_and_default_deny_are_warnings_until_the_values_handle_them() {
 #[test]
 fn address_of_the_control_plane_ranks_before_other_nodes() {
     let mut control_plane = node("k3s://b");
-    control_plane["metadata"] = json!({"labels": {"node-role.kubernetes.io/control-plane": "true"}});
+    control_plane["metadata"] =
+        json!({"labels": {"node-role.kubernetes.io/control-plane": "true"}});
     control_plane["status"]["addresses"] = json!([{"type": "ExternalIP", "address": "192.0.2.9"}]);
     let facts = Facts::new(vec![node("k3s://a"), control_plane]);
     assert_eq!(

@@ -41,7 +41,12 @@ pub(super) struct Obstacle {
 }
 
 pub(super) fn state(objects: &[Value], until: Until) -> State {
-    let waiting = |cause: &str| State::Waiting(Obstacle { cause: cause.to_owned(), ..Obstacle::default() });
+    let waiting = |cause: &str| {
+        State::Waiting(Obstacle {
+            cause: cause.to_owned(),
+            ..Obstacle::default()
+        })
+    };
     let Some(workload) = objects.iter().find(|object| object.text("/kind") != "Pod") else {
         return waiting("it does not exist");
     };
@@ -53,27 +58,41 @@ pub(super) fn state(objects: &[Value], until: Until) -> State {
     }
     let (ending, pods): (Vec<&Value>, Vec<&Value>) =
         of_kind(objects, "Pod").partition(|pod| !pod.at("/metadata/deletionTimestamp").is_null());
-    let (new, old): (Vec<&Value>, Vec<&Value>) = pods.into_iter().partition(|pod| is_new(pod, workload));
+    let (new, old): (Vec<&Value>, Vec<&Value>) =
+        pods.into_iter().partition(|pod| is_new(pod, workload));
     let is_ready = |pod: &&&Value| pod.condition("Ready", "True").is_some();
-    if let Some(pod) = old.iter().find(|pod| kind == "StatefulSet" && !is_ready(pod)) {
+    if let Some(pod) = old
+        .iter()
+        .find(|pod| kind == "StatefulSet" && !is_ready(pod))
+    {
         return State::Outdated(pod.name().to_owned());
     }
     let (wanted, updated) = match kind {
         // Its status counts a node as updated only after the old pod has drained.
-        "DaemonSet" => ("/status/desiredNumberScheduled", "/status/currentNumberScheduled"),
+        "DaemonSet" => (
+            "/status/desiredNumberScheduled",
+            "/status/currentNumberScheduled",
+        ),
         _ => ("/spec/replicas", "/status/updatedReplicas"),
     };
     let wanted = workload.at(wanted).as_u64().unwrap_or(1);
-    let is_updated =
-        kind == "Job" || workload.number(updated) >= wanted.max(workload.number("/status/replicas"));
+    let is_updated = kind == "Job"
+        || workload.number(updated) >= wanted.max(workload.number("/status/replicas"));
     let is_done = is_updated && new.iter().filter(is_ready).count() as u64 >= wanted;
     match until {
-        Until::Started if new.iter().any(|pod| pod.is_true("/status/containerStatuses/0/started")) => {
+        Until::Started
+            if new
+                .iter()
+                .any(|pod| pod.is_true("/status/containerStatuses/0/started")) =>
+        {
             State::Done
         }
         Until::Replaced if is_done && !ending.is_empty() => waiting("its old pods are ending"),
         _ if is_done => State::Done,
-        _ => match (new.iter().find(|pod| !is_ready(pod)), workload.condition("ReplicaFailure", "True")) {
+        _ => match (
+            new.iter().find(|pod| !is_ready(pod)),
+            workload.condition("ReplicaFailure", "True"),
+        ) {
             (Some(pod), _) => State::Waiting(obstacle(pod)),
             (None, Some(failure)) => State::Waiting(Obstacle {
                 cause: failure.text("/message").to_owned(),
@@ -90,7 +109,8 @@ fn is_new(pod: &Value, workload: &Value) -> bool {
     let template = workload.at("/spec/template");
     match workload.text("/kind") {
         "StatefulSet" => {
-            pod.text("/metadata/labels/controller-revision-hash") == workload.text("/status/updateRevision")
+            pod.text("/metadata/labels/controller-revision-hash")
+                == workload.text("/status/updateRevision")
         }
         "DaemonSet" => {
             pod.text("/metadata/labels/pod-template-generation")
@@ -98,8 +118,12 @@ fn is_new(pod: &Value, workload: &Value) -> bool {
         }
         // Admission webhooks can replace the registry.
         _ => {
-            let image =
-                |of: &Value| of.text("/spec/containers/0/image").rsplit('/').next().map(str::to_owned);
+            let image = |of: &Value| {
+                of.text("/spec/containers/0/image")
+                    .rsplit('/')
+                    .next()
+                    .map(str::to_owned)
+            };
             image(pod) == image(template)
                 && pod.annotation("isthmus.dev/config") == template.annotation("isthmus.dev/config")
         }
@@ -108,10 +132,15 @@ fn is_new(pod: &Value, workload: &Value) -> bool {
 
 fn obstacle(pod: &Value) -> Obstacle {
     let container = pod.at("/status/containerStatuses/0");
-    let (reason, message) =
-        (container.text("/state/waiting/reason"), container.text("/state/waiting/message"));
+    let (reason, message) = (
+        container.text("/state/waiting/reason"),
+        container.text("/state/waiting/message"),
+    );
     let missing_image = |patience| Obstacle {
-        cause: format!("its node cannot get the image {} ({reason})", pod.text("/spec/containers/0/image")),
+        cause: format!(
+            "its node cannot get the image {} ({reason})",
+            pod.text("/spec/containers/0/image")
+        ),
         next: Some(IMAGE_HINT),
         pod_with_log: None,
         patience: Some(patience),
@@ -132,14 +161,19 @@ fn obstacle(pod: &Value) -> Obstacle {
         },
         (_, "ErrImageNeverPull" | "InvalidImageName") => missing_image(Duration::ZERO),
         (_, "ErrImagePull" | "ImagePullBackOff") => missing_image(PATIENCE),
-        (_, "CreateContainerConfigError") => {
-            Obstacle { cause: message.to_owned(), patience: Some(PATIENCE), ..Obstacle::default() }
-        }
+        (_, "CreateContainerConfigError") => Obstacle {
+            cause: message.to_owned(),
+            patience: Some(PATIENCE),
+            ..Obstacle::default()
+        },
         _ if container.number("/restartCount") > 1 && !container.is_true("/started") => {
             in_log("its container exits", Some(PATIENCE))
         }
         _ if !container.at("/state/running").is_null() => in_log("its readiness probe fails", None),
-        _ => Obstacle { cause: "its container has not started".to_owned(), ..Obstacle::default() },
+        _ => Obstacle {
+            cause: "its container has not started".to_owned(),
+            ..Obstacle::default()
+        },
     }
 }
 
@@ -174,8 +208,11 @@ mod tests {
             cause(&[deployment(1, 2), new.clone(), old.clone()], Until::Ready),
             "it has too few new pods None"
         );
-        let ending =
-            [deployment(1, 1), new, merged([&old, &json!({"metadata": {"deletionTimestamp": "now"}})])];
+        let ending = [
+            deployment(1, 1),
+            new,
+            merged([&old, &json!({"metadata": {"deletionTimestamp": "now"}})]),
+        ];
         assert_eq!(
             [Until::Ready, Until::Replaced].map(|until| cause(&ending, until)),
             ["Done", "its old pods are ending None"]
@@ -184,13 +221,26 @@ mod tests {
 
     #[test]
     fn only_new_pods_end_the_wait_early() {
-        let failing = json!({"containerStatuses": [{"state": {"waiting": {"reason": "ErrImageNeverPull"}}}]});
+        let failing =
+            json!({"containerStatuses": [{"state": {"waiting": {"reason": "ErrImageNeverPull"}}}]});
         assert!(
-            cause(&[deployment(1, 1), pod("isthmus:2", &failing)], Until::Ready)
-                .ends_with("isthmus:2 (ErrImageNeverPull) Some(0ns)")
+            cause(
+                &[deployment(1, 1), pod("isthmus:2", &failing)],
+                Until::Ready
+            )
+            .ends_with("isthmus:2 (ErrImageNeverPull) Some(0ns)")
         );
-        assert!(cause(&[deployment(1, 2), pod("isthmus:1", &failing)], Until::Ready).ends_with("None"));
+        assert!(
+            cause(
+                &[deployment(1, 2), pod("isthmus:1", &failing)],
+                Until::Ready
+            )
+            .ends_with("None")
+        );
         let set = json!({"kind": "StatefulSet", "status": {"updateRevision": "2"}});
-        assert_eq!(state(&[set, pod("isthmus:1", &failing)], Until::Ready), State::Outdated("a".to_owned()));
+        assert_eq!(
+            state(&[set, pod("isthmus:1", &failing)], Until::Ready),
+            State::Outdated("a".to_owned())
+        );
     }
 }

@@ -24,12 +24,19 @@ pub(super) fn choose_name(
     }
     let last = context.rsplit(['/', '@', '_']).next().unwrap_or(context);
     // A context of OpenShift is `project/host:port/user`.
-    let is_generic =
-        GENERIC.contains(&last) || context.split('/').nth(1).is_some_and(|host| host.contains(':'));
+    let is_generic = GENERIC.contains(&last)
+        || context
+            .split('/')
+            .nth(1)
+            .is_some_and(|host| host.contains(':'));
     let derived = if is_generic {
         None
     } else {
-        last.strip_prefix("kind-").unwrap_or(last).to_lowercase().parse().ok()
+        last.strip_prefix("kind-")
+            .unwrap_or(last)
+            .to_lowercase()
+            .parse()
+            .ok()
     };
     given.or(known).or(derived).ok_or_else(|| {
         Failure::new(
@@ -55,13 +62,22 @@ mod tests {
         ] {
             assert_eq!(choose_name(None, None, context).unwrap().as_str(), "east");
         }
-        for context in
-            ["api.example.com:6443", "default", "kubernetes-admin@kubernetes", "default/api-prod:6443/alice"]
-        {
+        for context in [
+            "api.example.com:6443",
+            "default",
+            "kubernetes-admin@kubernetes",
+            "default/api-prod:6443/alice",
+        ] {
             assert!(choose_name(None, None, context).is_err(), "{context}");
-            assert!(choose_name(None, "default".parse().ok(), context).is_ok(), "{context}");
+            assert!(
+                choose_name(None, "default".parse().ok(), context).is_ok(),
+                "{context}"
+            );
         }
         assert!(choose_name("a".parse().ok(), "b".parse().ok(), "c").is_err());
-        assert_eq!(choose_name(None, "b".parse().ok(), "c").unwrap().as_str(), "b");
+        assert_eq!(
+            choose_name(None, "b".parse().ok(), "c").unwrap().as_str(),
+            "b"
+        );
     }
 }

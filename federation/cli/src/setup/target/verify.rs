@@ -21,26 +21,45 @@ impl TargetCluster<'_> {
         preflight.warnings().iter().for_each(warn);
         let mut problems = preflight.problems();
         let notes = self.platform.notes(&self.facts.objects, &values);
-        problems.extend(triage(notes, preflight.skipped, self.agent.version.is_some()));
+        problems.extend(triage(
+            notes,
+            preflight.skipped,
+            self.agent.version.is_some(),
+        ));
         let context = &self.cluster.context;
         for release in [&self.agent, &self.server] {
-            let Some(version) = &release.version else { continue };
+            let Some(version) = &release.version else {
+                continue;
+            };
             let other = release.values.text("/clusterset");
             if other != clusterset.as_str() {
-                let next = format!("remove it from there first: isthmus uninstall --context {context}");
-                problems.push(problem(format!("{context} belongs to the clusterset {other}"), next));
+                let next =
+                    format!("remove it from there first: isthmus uninstall --context {context}");
+                problems.push(problem(
+                    format!("{context} belongs to the clusterset {other}"),
+                    next,
+                ));
             } else if version != VERSION {
                 problems.push(problem(
                     format!("{context} runs release {version}, and this CLI is {VERSION}"),
                     "isthmus upgrade",
                 ));
             } else if self.agent.name == self.server.name {
-                let cause =
-                    format!("the Helm release {} in {context} has both a server and an agent", release.name);
-                problems.push(problem(cause, "change it with helm upgrade, or with isthmus upgrade"));
+                let cause = format!(
+                    "the Helm release {} in {context} has both a server and an agent",
+                    release.name
+                );
+                problems.push(problem(
+                    cause,
+                    "change it with helm upgrade, or with isthmus upgrade",
+                ));
             }
         }
-        for secret in values.list("/image/pullSecrets").iter().filter_map(Value::as_str) {
+        for secret in values
+            .list("/image/pullSecrets")
+            .iter()
+            .filter_map(Value::as_str)
+        {
             if self.cluster.get(&["secret", secret]).await?.is_empty() {
                 let next = format!(
                     "create the namespace, then: {} create secret docker-registry {secret} ...",
@@ -60,7 +79,13 @@ impl TargetCluster<'_> {
     }
 
     pub(super) fn preflight<'b>(&'b self, values: &'b Value) -> Preflight<'b> {
-        let Self { name, facts, saved, arguments, .. } = self;
+        let Self {
+            name,
+            facts,
+            saved,
+            arguments,
+            ..
+        } = self;
         Preflight {
             name,
             namespace: &self.cluster.namespace,
@@ -76,7 +101,13 @@ impl TargetCluster<'_> {
 
     /// Fails if the API server would reject the `manifests`, their pods, or the objects of an import.
     pub(crate) async fn verify(&self, manifests: &str) -> Result<(), Failure> {
-        let Self { cluster, facts, progress, arguments, .. } = self;
+        let Self {
+            cluster,
+            facts,
+            progress,
+            arguments,
+            ..
+        } = self;
         let dry_run = DryRun {
             cluster,
             facts,
@@ -89,10 +120,15 @@ impl TargetCluster<'_> {
             return report_all(verdict.problems);
         }
         // Many clusters have rules for only the namespace `default`.
-        progress
-            .step(format_args!("repeating the rejected dry runs in a new namespace {}", cluster.namespace));
+        progress.step(format_args!(
+            "repeating the rejected dry runs in a new namespace {}",
+            cluster.namespace
+        ));
         self.create_namespace().await?;
-        let result = dry_run.run(manifests).await.and_then(|verdict| report_all(verdict.problems));
+        let result = dry_run
+            .run(manifests)
+            .await
+            .and_then(|verdict| report_all(verdict.problems));
         if result.is_err() {
             cluster.delete(&["namespace", &cluster.namespace]).await?;
         }
@@ -105,7 +141,11 @@ impl TargetCluster<'_> {
         let values = self.all_values();
         match values.text("/dns/coredns") {
             "print" => {
-                let service = cluster.get(&["service", "isthmus-dns"]).await?.pop().unwrap_or_default();
+                let service = cluster
+                    .get(&["service", "isthmus-dns"])
+                    .await?
+                    .pop()
+                    .unwrap_or_default();
                 let address = service.text("/spec/clusterIP");
                 let backend = self.platform.dns_backend().unwrap_or("corefile");
                 warn(&problem(

@@ -21,7 +21,8 @@ pub fn admin(
     days: u64,
 ) -> Result<WrittenCa, Failure> {
     let read = |name| {
-        read(&ca.join(name)).map_err(|failure| failure.hint("use the output directory of `isthmus ca init`"))
+        read(&ca.join(name))
+            .map_err(|failure| failure.hint("use the output directory of `isthmus ca init`"))
     };
     let ca = DomainCa::load(clusterset, &read("ca.pem")?, &read("ca-key.pem")?)
         .map_err(|error| ca_failure(&error))?;
@@ -36,13 +37,21 @@ pub(super) fn issue(
     out: OutputDir<'_>,
     days: u64,
 ) -> Result<Vec<PathBuf>, Failure> {
-    let id = admin_id(ca.domain(), name)
-        .map_err(|error| Failure::new(Kind::Usage, format!("invalid operator name {name:?}: {error}")))?;
+    let id = admin_id(ca.domain(), name).map_err(|error| {
+        Failure::new(
+            Kind::Usage,
+            format!("invalid operator name {name:?}: {error}"),
+        )
+    })?;
     let identity = || -> Result<Identity, TrustError> {
         let key = PrivateKey::generate()?;
         let request = csr::verify_csr(&key.csr()?.0).map_err(TrustError::Csr)?;
         Identity::new(ca.issue(&request, &id, lifetime(days))?, &key)
     };
     let (chain, key) = identity().map_err(|error| ca_failure(&error))?.to_pem();
-    out.write(&[("key.pem", &key), ("cert.pem", &chain), ("ca.pem", &ca.cert_pem())])
+    out.write(&[
+        ("key.pem", &key),
+        ("cert.pem", &chain),
+        ("ca.pem", &ca.cert_pem()),
+    ])
 }

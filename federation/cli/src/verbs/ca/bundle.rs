@@ -43,14 +43,24 @@ pub fn convert(domain: &TrustDomain, path: &Path, options: Options) -> Result<St
 /// # Errors
 /// When the bundle cannot be read, or has a certificate that is not a CA of `domain`.
 pub fn read_bundle(domain: &TrustDomain, path: &Path) -> Result<Bundle, Failure> {
-    let invalid = |problem: String| Failure::new(Kind::Refused, format!("{}: {problem}", path.display()));
+    let invalid =
+        |problem: String| Failure::new(Kind::Refused, format!("{}: {problem}", path.display()));
     if path.is_dir() {
         let files = CaFiles::find(path)?;
         // Skips the root CA of `ca init`, which signs for all clusters.
         let files = files.iter().find(|files| files.name != "root-cert.pem");
-        let chain = files.ok_or_else(|| invalid("no CA of a cluster found".to_owned()))?.chain()?;
-        chain.check_trust_domain(domain).map_err(|error| invalid(error.to_string()))?;
-        return Ok(Bundle::new(domain.clone(), vec![CaCertificate(chain.ca().to_vec())], 0, 0));
+        let chain = files
+            .ok_or_else(|| invalid("no CA of a cluster found".to_owned()))?
+            .chain()?;
+        chain
+            .check_trust_domain(domain)
+            .map_err(|error| invalid(error.to_string()))?;
+        return Ok(Bundle::new(
+            domain.clone(),
+            vec![CaCertificate(chain.ca().to_vec())],
+            0,
+            0,
+        ));
     }
     let text = read(path)?;
     let bundle = if text.trim_start().starts_with('{') {

@@ -28,15 +28,30 @@ struct Layout {
 
 /// Supported layouts in search order. The root of `ca init` comes first, because its directory also has a `ca.pem`.
 const LAYOUTS: [Layout; 4] = [
-    Layout { certificate: "root-cert.pem", key: "root-key.pem", chain: None, root: None },
+    Layout {
+        certificate: "root-cert.pem",
+        key: "root-key.pem",
+        chain: None,
+        root: None,
+    },
     Layout {
         certificate: "ca-cert.pem",
         key: "ca-key.pem",
         chain: Some("cert-chain.pem"),
         root: Some("root-cert.pem"),
     },
-    Layout { certificate: "tls.crt", key: "tls.key", chain: None, root: Some("ca.crt") },
-    Layout { certificate: "ca.pem", key: "ca-key.pem", chain: None, root: None },
+    Layout {
+        certificate: "tls.crt",
+        key: "tls.key",
+        chain: None,
+        root: Some("ca.crt"),
+    },
+    Layout {
+        certificate: "ca.pem",
+        key: "ca-key.pem",
+        chain: None,
+        root: None,
+    },
 ];
 
 /// File contents by name.
@@ -76,11 +91,17 @@ impl CaFiles {
         };
         // Istio and cert-manager leave entries empty that they do not use.
         contents.retain(|_, text| !text.trim().is_empty());
-        let found: Vec<Self> = LAYOUTS.iter().filter_map(|layout| Self::new(layout, &contents)).collect();
+        let found: Vec<Self> = LAYOUTS
+            .iter()
+            .filter_map(|layout| Self::new(layout, &contents))
+            .collect();
         if found.is_empty() {
             let names: Vec<_> = LAYOUTS.iter().map(|layout| layout.certificate).collect();
-            return Err(Failure::new(Kind::Usage, format!("no CA found in {}", path.display()))
-                .hint(format!("it must contain one of these files: {}", names.join(", "))));
+            return Err(
+                Failure::new(Kind::Usage, format!("no CA found in {}", path.display())).hint(
+                    format!("it must contain one of these files: {}", names.join(", ")),
+                ),
+            );
         }
         Ok(found)
     }
@@ -90,7 +111,9 @@ impl CaFiles {
     /// # Errors
     /// When there is none.
     pub(super) fn with_key(path: &Path) -> Result<(Self, Zeroizing<String>), Failure> {
-        let found = Self::find(path)?.into_iter().find_map(|mut files| Some((files.key.take()?, files)));
+        let found = Self::find(path)?
+            .into_iter()
+            .find_map(|mut files| Some((files.key.take()?, files)));
         let (key, files) = found.ok_or_else(|| {
             Failure::new(Kind::Usage, format!("no private key of a CA found in {}", path.display()))
                 .hint("use the output directory of `isthmus ca init`, or one with ca-cert.pem and ca-key.pem")
@@ -99,13 +122,19 @@ impl CaFiles {
     }
 
     fn new(layout: &Layout, contents: &Contents) -> Option<Self> {
-        let (certificate, key) = (contents.get(layout.certificate), contents.get(layout.key).cloned());
-        let chain = layout.chain.and_then(|name| contents.get(name).map(|text| (name, text)));
+        let (certificate, key) = (
+            contents.get(layout.certificate),
+            contents.get(layout.key).cloned(),
+        );
+        let chain = layout
+            .chain
+            .and_then(|name| contents.get(name).map(|text| (name, text)));
         // Without its key, root-cert.pem is only the root of another CA.
         if key.is_none() && layout.key == "root-key.pem" {
             return None;
         }
-        let (name, certificates) = chain.or_else(|| certificate.map(|text| (layout.certificate, text)))?;
+        let (name, certificates) =
+            chain.or_else(|| certificate.map(|text| (layout.certificate, text)))?;
         Some(Self {
             name: name.to_owned(),
             certificates: certificates.clone(),
@@ -133,19 +162,28 @@ impl CaFiles {
     /// # Errors
     /// When a certificate is not a valid CA, or the files do not belong together.
     pub(super) fn chain(&self) -> Result<CaChain, Failure> {
-        let invalid = |error: &TrustError| failure(format!("{} is not a valid CA", self.name), error);
+        let invalid =
+            |error: &TrustError| failure(format!("{} is not a valid CA", self.name), error);
         let chain = CaChain::from_pem(&self.certificates).map_err(|error| invalid(&error))?;
         if let Some(certificate) = &self.certificate {
             let certificate = read_certificates(certificate).map_err(|error| invalid(&error))?;
             if certificate.first() != Some(chain.ca()) {
-                let cause = format!("{} does not start with the certificate of ca-cert.pem", self.name);
-                return Err(Failure::new(Kind::Refused, cause)
-                    .hint("cert-chain.pem must contain ca-cert.pem, then its issuers, the root last"));
+                let cause = format!(
+                    "{} does not start with the certificate of ca-cert.pem",
+                    self.name
+                );
+                return Err(Failure::new(Kind::Refused, cause).hint(
+                    "cert-chain.pem must contain ca-cert.pem, then its issuers, the root last",
+                ));
             }
         }
-        let Some(root) = &self.root else { return Ok(chain) };
+        let Some(root) = &self.root else {
+            return Ok(chain);
+        };
         let roots = read_certificates(root).map_err(|error| invalid(&error))?;
-        chain.complete_with(&roots).map_err(|error| invalid(&TrustError::Ca(error)))
+        chain
+            .complete_with(&roots)
+            .map_err(|error| invalid(&TrustError::Ca(error)))
     }
 }
 
@@ -153,20 +191,30 @@ impl CaFiles {
 pub(crate) fn ca_in_secret(manifest: &str, domain: &TrustDomain) -> Result<DomainCa, Failure> {
     let mut contents = parse_secret(manifest).transpose()?.unwrap_or_default();
     contents.retain(|name, text| name != "root-key.pem" && !text.trim().is_empty());
-    let mut found = LAYOUTS.iter().filter_map(|layout| CaFiles::new(layout, &contents));
+    let mut found = LAYOUTS
+        .iter()
+        .filter_map(|layout| CaFiles::new(layout, &contents));
     let Some((key, files)) = found.find_map(|mut files| Some((files.key.take()?, files))) else {
         return Err(Failure::new(
             Kind::Usage,
             "it has neither cert-chain.pem and ca-key.pem, nor tls.crt and tls.key",
         ));
     };
-    DomainCa::load(domain, &files.chain()?.to_pem(), &key).map_err(|error| failure(&files.name, &error))
+    DomainCa::load(domain, &files.chain()?.to_pem(), &key)
+        .map_err(|error| failure(&files.name, &error))
 }
 
 /// All file names of the layouts.
 fn names() -> impl Iterator<Item = &'static str> {
     LAYOUTS.iter().flat_map(|layout| {
-        [Some(layout.certificate), Some(layout.key), layout.chain, layout.root].into_iter().flatten()
+        [
+            Some(layout.certificate),
+            Some(layout.key),
+            layout.chain,
+            layout.root,
+        ]
+        .into_iter()
+        .flatten()
     })
 }
 
@@ -197,16 +245,20 @@ fn parse_secret(text: &str) -> Option<Result<Contents, Failure>> {
     if text.trim_start().starts_with("-----BEGIN") {
         return None;
     }
-    let secret: Secret =
-        serde_saphyr::from_str(text).ok().filter(|secret: &Secret| secret.kind == "Secret")?;
+    let secret: Secret = serde_saphyr::from_str(text)
+        .ok()
+        .filter(|secret: &Secret| secret.kind == "Secret")?;
     let plain = secret.string_data.into_iter();
-    let mut contents: Contents = plain.map(|(name, text)| (name, Zeroizing::new(text))).collect();
+    let mut contents: Contents = plain
+        .map(|(name, text)| (name, Zeroizing::new(text)))
+        .collect();
     for (name, value) in secret.data {
         let value = Zeroizing::new(value);
         if contents.contains_key(&name) || !names().any(|known| known == name) {
             continue;
         }
-        let unusable = |cause: &str| Failure::new(Kind::Usage, format!("{name} in the Secret: {cause}"));
+        let unusable =
+            |cause: &str| Failure::new(Kind::Usage, format!("{name} in the Secret: {cause}"));
         let packed = Zeroizing::new(value.split_whitespace().collect::<String>());
         let decoded = match STANDARD.decode(packed.as_bytes()) {
             Ok(bytes) => text_of_file(bytes).map_err(|error| unusable(&error.to_string())),

@@ -20,7 +20,9 @@ pub fn init(
     key_kind: KeyKind,
 ) -> Result<WrittenCa, Failure> {
     let root = RootCa::create(key_kind, lifetime(days)).map_err(|error| ca_failure(&error))?;
-    let ca = root.issue(clusterset, key_kind, lifetime(days)).map_err(|error| ca_failure(&error))?;
+    let ca = root
+        .issue(clusterset, key_kind, lifetime(days))
+        .map_err(|error| ca_failure(&error))?;
     let mut files = out.write(&[
         ("root-cert.pem", &root.chain().to_pem()),
         ("root-key.pem", &root.key_pem()),
@@ -28,7 +30,15 @@ pub fn init(
         ("ca.pem", &ca.cert_pem()),
         ("ca-key.pem", &ca.key_pem()),
     ])?;
-    let admin_dir = OutputDir { path: &out.path.join("admin"), ..out };
-    files.extend(admin::issue(&ca, "operator", admin_dir, days.min(FIRST_ADMIN_DAYS))?);
+    let admin_dir = OutputDir {
+        path: &out.path.join("admin"),
+        ..out
+    };
+    files.extend(admin::issue(
+        &ca,
+        "operator",
+        admin_dir,
+        days.min(FIRST_ADMIN_DAYS),
+    )?);
     Ok(WrittenCa::new(&ca, files))
 }

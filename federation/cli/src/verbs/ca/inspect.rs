@@ -87,7 +87,11 @@ fn inspect_file(files: &CaFiles) -> Result<InspectedFile, Failure> {
     let now = SystemTime::now();
     let ders = read_certificates(&files.certificates)
         .map_err(|error| failure(format!("cannot read {}", files.name), &error))?;
-    let key_problem = files.key.as_ref().zip(ders.first()).and_then(|(key, first)| key_problem(key, first));
+    let key_problem = files
+        .key
+        .as_ref()
+        .zip(ders.first())
+        .and_then(|(key, first)| key_problem(key, first));
     let (mut certificates, mut problems, mut is_ca) = (Vec::new(), Vec::new(), files.is_ca);
     for (index, der) in ders.iter().enumerate() {
         match ca::inspect(der, now) {
@@ -99,12 +103,21 @@ fn inspect_file(files: &CaFiles) -> Result<InspectedFile, Failure> {
         }
     }
     if is_ca {
-        problems.extend(files.chain().err().map(|failure| failure.cause().to_owned()));
+        problems.extend(
+            files
+                .chain()
+                .err()
+                .map(|failure| failure.cause().to_owned()),
+        );
     } else {
         problems.extend(issuer_problem(ders));
     }
     problems.extend(key_problem);
-    Ok(InspectedFile { file: files.name.clone(), certificates, problems })
+    Ok(InspectedFile {
+        file: files.name.clone(),
+        certificates,
+        problems,
+    })
 }
 
 /// Checks the CA certificates that follow a leaf certificate.
@@ -114,15 +127,20 @@ fn issuer_problem(mut ders: Vec<CertificateDer<'static>>) -> Option<String> {
     }
     ders.remove(0);
     let issuer = ders.remove(0);
-    CaChain::new(issuer, ders).err().map(|error| format!("issuers of the leaf certificate: {error}"))
+    CaChain::new(issuer, ders)
+        .err()
+        .map(|error| format!("issuers of the leaf certificate: {error}"))
 }
 
 /// Checks that a private key belongs to a certificate.
 fn key_problem(key: &str, certificate: &CertificateDer<'static>) -> Option<String> {
-    let error = PrivateKey::from_pem(key).and_then(|key| key.matches_certificate(certificate)).err()?;
+    let error = PrivateKey::from_pem(key)
+        .and_then(|key| key.matches_certificate(certificate))
+        .err()?;
     Some(match error {
         TrustError::KeyMismatch(_) => {
-            "the private key does not belong to the first certificate; use the matching key".to_owned()
+            "the private key does not belong to the first certificate; use the matching key"
+                .to_owned()
         }
         error => failure("invalid private key", &error).cause().to_owned(),
     })
@@ -130,7 +148,9 @@ fn key_problem(key: &str, certificate: &CertificateDer<'static>) -> Option<Strin
 
 impl Certificate {
     fn new(info: CertificateInfo, now: SystemTime) -> Self {
-        let now_seconds = now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
+        let now_seconds = now
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .map_or(0, |since| since.as_secs());
         let seconds_left = info.lifetime.not_after.saturating_sub_unsigned(now_seconds);
         Self {
             kind: info.kind.to_string(),
@@ -150,8 +170,14 @@ impl Certificate {
     }
 
     fn to_text(&self, number: usize) -> String {
-        let name = if self.names.is_empty() { self.subject.clone() } else { self.names.join(", ") };
-        let path_length = self.path_length.map_or(String::new(), |length| format!(", path length {length}"));
+        let name = if self.names.is_empty() {
+            self.subject.clone()
+        } else {
+            self.names.join(", ")
+        };
+        let path_length = self
+            .path_length
+            .map_or(String::new(), |length| format!(", path length {length}"));
         let mut text = format!(
             "  {number}  {:<12}  {name}\n     Key:      {}{path_length}\n     Expires:  {} ({} days left)\n     \
              Issuer:   {}\n     SHA-256:  {}\n",
@@ -172,11 +198,18 @@ impl Inspection {
     pub fn to_result(&self) -> Result<(), Failure> {
         let problems = self.files.iter().map(|file| {
             file.problems.len()
-                + file.certificates.iter().map(|certificate| certificate.warnings.len()).sum::<usize>()
+                + file
+                    .certificates
+                    .iter()
+                    .map(|certificate| certificate.warnings.len())
+                    .sum::<usize>()
         });
         match problems.sum::<usize>() {
             0 => Ok(()),
-            count => Err(Failure::new(Kind::Refused, counted(count, "problem") + " found, see above")),
+            count => Err(Failure::new(
+                Kind::Refused,
+                counted(count, "problem") + " found, see above",
+            )),
         }
     }
 }

@@ -33,10 +33,17 @@ pub(crate) fn sign_new_ca(ca: &Path, options: &Options<'_>) -> Result<DomainCa, 
     let (signer, key) = CaFiles::with_key(ca)?;
     let chain = signer.chain()?;
     chain.check_validity(SystemTime::now()).map_err(|error| {
-        Failure::new(Kind::Refused, format!("{} cannot sign certificates now: {error}", signer.name))
+        Failure::new(
+            Kind::Refused,
+            format!("{} cannot sign certificates now: {error}", signer.name),
+        )
     })?;
-    let root = RootCa::load(&chain.to_pem(), &key)
-        .map_err(|error| failure(format!("{} cannot sign the CA of a cluster", signer.name), &error))?;
+    let root = RootCa::load(&chain.to_pem(), &key).map_err(|error| {
+        failure(
+            format!("{} cannot sign the CA of a cluster", signer.name),
+            &error,
+        )
+    })?;
     let issued = root
         .issue(options.domain, options.key_kind, lifetime(options.days))
         .map_err(|error| ca_failure(&error))?;
@@ -45,7 +52,9 @@ pub(crate) fn sign_new_ca(ca: &Path, options: &Options<'_>) -> Result<DomainCa, 
             Kind::Refused,
             format!("the root certificate of {} is missing", signer.name),
         )
-        .hint("add the certificates up to the root to cert-chain.pem, or the root to root-cert.pem"));
+        .hint(
+            "add the certificates up to the root to cert-chain.pem, or the root to root-cert.pem",
+        ));
     }
     Ok(issued)
 }
@@ -57,14 +66,19 @@ pub(crate) fn sign_new_ca(ca: &Path, options: &Options<'_>) -> Result<DomainCa, 
 pub fn issue(ca: &Path, options: &Options<'_>, out: OutputDir<'_>) -> Result<WrittenCa, Failure> {
     let issued = sign_new_ca(ca, options)?;
     let (certificate, key) = (issued.cert_pem(), issued.key_pem());
-    let (chain, root) = (issued.chain().to_pem(), write_certificates(issued.chain().root()));
+    let (chain, root) = (
+        issued.chain().to_pem(),
+        write_certificates(issued.chain().root()),
+    );
     let mut files: Vec<(&str, &str)> = vec![
         ("ca-cert.pem", &certificate),
         ("ca-key.pem", &key),
         ("cert-chain.pem", &chain),
         ("root-cert.pem", &root),
     ];
-    let secret = options.secret_namespace.map(|namespace| secret_manifest(namespace, &files));
+    let secret = options
+        .secret_namespace
+        .map(|namespace| secret_manifest(namespace, &files));
     if let Some(secret) = &secret {
         files.push(("secret.yaml", secret));
     }

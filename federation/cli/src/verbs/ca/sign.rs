@@ -15,11 +15,23 @@ use crate::failure::Failure;
 ///
 /// # Errors
 /// When the request is invalid, or `ca` has no CA that can sign it.
-pub(super) fn sign(ca: &Path, domain: &TrustDomain, request: &Path, days: u64) -> Result<String, Failure> {
-    let csr = verify_csr_pem(&read(request)?).map_err(|error| failure(request.display(), &error))?;
+pub(super) fn sign(
+    ca: &Path,
+    domain: &TrustDomain,
+    request: &Path,
+    days: u64,
+) -> Result<String, Failure> {
+    let csr =
+        verify_csr_pem(&read(request)?).map_err(|error| failure(request.display(), &error))?;
     let (files, key) = CaFiles::with_key(ca)?;
-    let root = RootCa::load(&files.chain()?.to_pem(), &key)
-        .map_err(|error| failure(format!("{} cannot sign the CA of a cluster", files.name), &error))?;
-    let chain = root.sign_request(domain, &csr, lifetime(days)).map_err(|error| ca_failure(&error))?;
+    let root = RootCa::load(&files.chain()?.to_pem(), &key).map_err(|error| {
+        failure(
+            format!("{} cannot sign the CA of a cluster", files.name),
+            &error,
+        )
+    })?;
+    let chain = root
+        .sign_request(domain, &csr, lifetime(days))
+        .map_err(|error| ca_failure(&error))?;
     Ok(chain.to_pem())
 }

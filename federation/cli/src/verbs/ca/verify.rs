@@ -34,7 +34,8 @@ impl Report for VerifiedChain {
 /// # Errors
 /// When they would reject the chain.
 pub fn verify(chain: &Path, domain: &TrustDomain, bundle: &Path) -> Result<VerifiedChain, Failure> {
-    let certificates = read_certificates(&read(chain)?).map_err(|error| failure(chain.display(), &error))?;
+    let certificates =
+        read_certificates(&read(chain)?).map_err(|error| failure(chain.display(), &error))?;
     let bundle = bundle::read_bundle(domain, bundle)?;
     let (bundles, _) = BundleSet::from_bundles([&bundle]);
     let peer = verify_peer(&certificates, &bundles, UnixTime::now()).map_err(|error| {
@@ -42,6 +43,10 @@ pub fn verify(chain: &Path, domain: &TrustDomain, bundle: &Path) -> Result<Verif
         failure("certificate chain rejected", &error).with_reason(reason)
     })?;
     let leaf = certificates.first().map(Svid::parse).and_then(Result::ok);
-    let leaf = leaf.ok_or_else(|| Failure::new(Kind::Refused, "the chain has no leaf certificate"))?;
-    Ok(VerifiedChain { id: peer.id.to_string(), not_after: format_unix_seconds(leaf.lifetime.not_after) })
+    let leaf =
+        leaf.ok_or_else(|| Failure::new(Kind::Refused, "the chain has no leaf certificate"))?;
+    Ok(VerifiedChain {
+        id: peer.id.to_string(),
+        not_after: format_unix_seconds(leaf.lifetime.not_after),
+    })
 }

@@ -28,10 +28,15 @@ const XDS_PORT: u16 = 15_012;
 const INJECT_LABEL: &str = "isthmus.dev/inject";
 
 pub(super) async fn test(site: &Site<'_>, progress: &Progress) -> Result<Vec<Experiment>, Failure> {
-    let (with_namespace, socket_lb) = tokio::try_join!(in_namespace(site, progress), socket_lb(site))?;
-    let checks = [Check::Webhook, Check::Sidecar, Check::Ambient].into_iter().zip(with_namespace);
+    let (with_namespace, socket_lb) =
+        tokio::try_join!(in_namespace(site, progress), socket_lb(site))?;
+    let checks = [Check::Webhook, Check::Sidecar, Check::Ambient]
+        .into_iter()
+        .zip(with_namespace);
     let checks = checks.chain([(Check::SocketLb, socket_lb)]);
-    Ok(checks.filter_map(|(check, verdict)| site.result(check, verdict)).collect())
+    Ok(checks
+        .filter_map(|(check, verdict)| site.result(check, verdict))
+        .collect())
 }
 
 /// The verdicts of the webhook, the sidecar and the ambient pod.
@@ -42,7 +47,13 @@ async fn in_namespace(site: &Site<'_>, progress: &Progress) -> Result<[Verdict; 
     }
     if let Err(failure) = site.probe.create_namespace(&site.agent).await {
         let verdict = verdicts::without_namespace(site.name.as_str(), failure.cause());
-        return Ok(checks.map(|check| if site.runs(check) { verdict.clone() } else { Verdict::SKIPPED }));
+        return Ok(checks.map(|check| {
+            if site.runs(check) {
+                verdict.clone()
+            } else {
+                Verdict::SKIPPED
+            }
+        }));
     }
     let sidecar = site.probe.with_proxy("sidecar", (INJECT_LABEL, "enabled"));
     let ambient = site.probe.with_proxy("ambient", (MODE_LABEL, "ambient"));
@@ -68,7 +79,9 @@ async fn settle(
         if verdict.next != obstacle {
             (since, obstacle) = (Instant::now(), verdict.next.clone());
         }
-        if !verdict.can_change(since.elapsed(), progress.timeout) || started.elapsed() >= progress.timeout {
+        if !verdict.can_change(since.elapsed(), progress.timeout)
+            || started.elapsed() >= progress.timeout
+        {
             return Ok(verdict);
         }
         sleep(POLL_INTERVAL).await;
@@ -86,13 +99,19 @@ async fn webhook(site: &Site<'_>, probe: &Probe, progress: &Progress) -> Result<
     settle(progress, async || {
         let create = ["create", "--dry-run=server", "--validate=false", "-f", "-"];
         let rejection = probe.cluster.run_with(&create, &pod).await.err();
-        Ok(verdicts::webhook(site.name.as_str(), webhook_port(site), rejection.as_ref().map(Failure::cause)))
+        Ok(verdicts::webhook(
+            site.name.as_str(),
+            webhook_port(site),
+            rejection.as_ref().map(Failure::cause),
+        ))
     })
     .await
 }
 
 fn webhook_port<'a>(site: &'a Site<'_>) -> &'a str {
-    site.setting("webhook").and_then(|address| address.rsplit_once(':')).map_or("", |(_, port)| port)
+    site.setting("webhook")
+        .and_then(|address| address.rsplit_once(':'))
+        .map_or("", |(_, port)| port)
 }
 
 async fn through_proxy(
@@ -112,7 +131,9 @@ async fn through_proxy(
         let subject = pod.map_or_else(|| probe.name(), Fields::name);
         // The names of Events end with their time.
         let warning = of_kind(&objects, "Event")
-            .filter(|event| event.text("/type") == "Warning" && event.text("/involvedObject/name") == subject)
+            .filter(|event| {
+                event.text("/type") == "Warning" && event.text("/involvedObject/name") == subject
+            })
             .last();
         let log = match pod {
             Some(pod) if started.elapsed() >= USUAL_START => logs(probe, check, pod).await,
@@ -132,14 +153,27 @@ async fn through_proxy(
     if verdict.outcome != Outcome::Passed {
         return Ok(verdict);
     }
-    let service = site.probe.cluster.get(&["service", site.probe.name()]).await?.pop().unwrap_or_default();
+    let service = site
+        .probe
+        .cluster
+        .get(&["service", site.probe.name()])
+        .await?
+        .pop()
+        .unwrap_or_default();
     let target = [service.text("/spec/clusterIP").to_owned()];
     settle(progress, async || {
         let calls: Vec<Calls> = probe.run(&["call", "--wait", "3"], &target).await?;
-        let Some(error) = calls.into_iter().find_map(|calls| calls.dns.error.or(calls.tcp.error)) else {
+        let Some(error) = calls
+            .into_iter()
+            .find_map(|calls| calls.dns.error.or(calls.tcp.error))
+        else {
             return Ok(Verdict::PASSED);
         };
-        let rules = if check == Check::Sidecar { mesh_wide_rules(site).await } else { Vec::new() };
+        let rules = if check == Check::Sidecar {
+            mesh_wide_rules(site).await
+        } else {
+            Vec::new()
+        };
         Ok(verdicts::failed_call(cluster, check, &error, &rules))
     })
     .await
@@ -147,13 +181,32 @@ async fn through_proxy(
 
 /// The logs of the container that holds up the pod, and of the component that redirects connections on its node.
 async fn logs(probe: &Probe, check: Check, pod: &Value) -> String {
-    let Some(container) = verdicts::blocking_container(pod) else { return String::new() };
-    let own = ["logs", pod.name(), "--container", container.text("/name"), "--tail=20"];
+    let Some(container) = verdicts::blocking_container(pod) else {
+        return String::new();
+    };
+    let own = [
+        "logs",
+        pod.name(),
+        "--container",
+        container.text("/name"),
+        "--tail=20",
+    ];
     let mut log = probe.cluster.run(&own).await.unwrap_or_default();
-    let component = if check == Check::Sidecar { "isthmus-capture" } else { "isthmus-node" };
+    let component = if check == Check::Sidecar {
+        "isthmus-capture"
+    } else {
+        "isthmus-node"
+    };
     let selector = format!("--selector=app.kubernetes.io/name={component}");
-    let node = format!("--field-selector=spec.nodeName={}", pod.text("/spec/nodeName"));
-    for daemon in probe.cluster.get(&["pods", "--all-namespaces", &selector, &node]).await.unwrap_or_default()
+    let node = format!(
+        "--field-selector=spec.nodeName={}",
+        pod.text("/spec/nodeName")
+    );
+    for daemon in probe
+        .cluster
+        .get(&["pods", "--all-namespaces", &selector, &node])
+        .await
+        .unwrap_or_default()
     {
         let namespace = format!("--namespace={}", daemon.text("/metadata/namespace"));
         log += &probe
@@ -167,15 +220,19 @@ async fn logs(probe: &Probe, check: Check, pod: &Value) -> String {
 
 /// The resources in root namespaces that can change the outbound connections of each sidecar.
 async fn mesh_wide_rules(site: &Site<'_>) -> Vec<String> {
-    let mut roots: Vec<String> =
-        site.setting("root_namespaces").and_then(|list| serde_json::from_str(list).ok()).unwrap_or_default();
+    let mut roots: Vec<String> = site
+        .setting("root_namespaces")
+        .and_then(|list| serde_json::from_str(list).ok())
+        .unwrap_or_default();
     roots.push(site.probe.cluster.namespace.clone());
     let mut rules = Vec::new();
     // One missing CRD would hide the other kinds in a common request.
     for kind in ["sidecars", "destinationrules", "envoyfilters"] {
         let all = [&format!("{kind}.networking.istio.io"), "--all-namespaces"];
         for rule in site.probe.cluster.get(&all).await.unwrap_or_default() {
-            let is_in_root = roots.iter().any(|root| root == rule.text("/metadata/namespace"));
+            let is_in_root = roots
+                .iter()
+                .any(|root| root == rule.text("/metadata/namespace"));
             if is_in_root && rule.at("/spec/workloadSelector").is_null() {
                 rules.push(format!("{} {}", rule.text("/kind"), rule.key()));
             }
@@ -192,5 +249,9 @@ async fn socket_lb(site: &Site<'_>) -> Result<Verdict, Failure> {
     };
     let service = std::net::SocketAddr::new(address, XDS_PORT);
     let connections: Vec<Connection> = site.probe.run(&["connect"], &[service.to_string()]).await?;
-    Ok(verdicts::socket_lb(site.name.as_str(), service, &connections.into_iter().next().unwrap_or_default()))
+    Ok(verdicts::socket_lb(
+        site.name.as_str(),
+        service,
+        &connections.into_iter().next().unwrap_or_default(),
+    ))
 }

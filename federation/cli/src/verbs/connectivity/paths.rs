@@ -61,7 +61,10 @@ pub(super) async fn send<'a>(
     catalog: &CatalogView,
     progress: &Progress,
 ) -> Result<Sent<'a>, Failure> {
-    let mut targets: Vec<&Site<'_>> = sites.iter().filter(|site| site.runs(Check::Import)).collect();
+    let mut targets: Vec<&Site<'_>> = sites
+        .iter()
+        .filter(|site| site.runs(Check::Import))
+        .collect();
     let is_alone = targets.len() == 1;
     targets.retain(|to| from.runs(Check::Import) && (to.name != from.name || is_alone));
     let client = catalog.view.clusters.get(&from.name);
@@ -84,32 +87,58 @@ pub(super) async fn send<'a>(
         find_imports(from, &mut requests, progress).await?;
         call(from, &mut requests, &mut zone, progress).await?;
     }
-    Ok(Sent { from, requests, zone })
+    Ok(Sent {
+        from,
+        requests,
+        zone,
+    })
 }
 
 fn route(from: &Site<'_>, to: &Site<'_>, catalog: &CatalogView) -> Route {
-    let service = format!("{}/{}", to.probe.cluster.namespace, to.probe.name()).parse::<ServiceId>().ok();
-    Route::find(catalog, [&from.name, &to.name], service.as_ref(), &to.probe.cluster.context)
+    let service = format!("{}/{}", to.probe.cluster.namespace, to.probe.name())
+        .parse::<ServiceId>()
+        .ok();
+    Route::find(
+        catalog,
+        [&from.name, &to.name],
+        service.as_ref(),
+        &to.probe.cluster.context,
+    )
 }
 
 impl Sent<'_> {
     /// `catalog` is from after the requests: gateways measure the path through a relay only to clusters with an export.
     pub(super) fn into_results(self, catalog: &CatalogView) -> Results {
-        let Self { from, requests, zone } = self;
+        let Self {
+            from,
+            requests,
+            zone,
+        } = self;
         let (mut connectivity, mut of_dns, mut of_imports) = (Vec::new(), Vec::new(), Vec::new());
         for (to, mut request) in requests {
             if request.route.path().is_some() {
                 request.route = route(from, to, catalog);
             }
             let (dns, import) = (verdicts::dns(&request, &zone), verdicts::import(&request));
-            let failed = [&dns, &import].into_iter().find(|verdict| verdict.outcome == Outcome::Failed);
-            let link = catalog.failover_inputs.get(&from.name).and_then(|inputs| inputs.links.get(&to.name));
-            let round_trip = link.filter(|link| link.is_reachable()).and_then(|link| link.round_trip);
+            let failed = [&dns, &import]
+                .into_iter()
+                .find(|verdict| verdict.outcome == Outcome::Failed);
+            let link = catalog
+                .failover_inputs
+                .get(&from.name)
+                .and_then(|inputs| inputs.links.get(&to.name));
+            let round_trip = link
+                .filter(|link| link.is_reachable())
+                .and_then(|link| link.round_trip);
             let path = request.route.path().map(ToString::to_string);
             connectivity.push(Path {
                 from: from.name.clone(),
                 to: to.name.clone(),
-                path: if from.name == to.name { Some("local".to_owned()) } else { path },
+                path: if from.name == to.name {
+                    Some("local".to_owned())
+                } else {
+                    path
+                },
                 round_trip_micros: round_trip.map(|percentiles| percentiles.p50.micros()),
                 sent_bytes_per_second: catalog.bytes_per_second(&from.name, &to.name),
                 received_bytes_per_second: catalog.bytes_per_second(&to.name, &from.name),
@@ -122,19 +151,37 @@ impl Sent<'_> {
             of_imports.push(import);
         }
         // All names have the same DNS servers, so one problem stands for the others.
-        let dns = summarize(of_dns).into_iter().take(1).map(|verdict| (Check::Dns, verdict));
-        let imports = summarize(of_imports).into_iter().map(|verdict| (Check::Import, verdict));
-        let experiments =
-            dns.chain(imports).filter_map(|(check, verdict)| from.result(check, verdict)).collect();
-        Results { connectivity, experiments }
+        let dns = summarize(of_dns)
+            .into_iter()
+            .take(1)
+            .map(|verdict| (Check::Dns, verdict));
+        let imports = summarize(of_imports)
+            .into_iter()
+            .map(|verdict| (Check::Import, verdict));
+        let experiments = dns
+            .chain(imports)
+            .filter_map(|(check, verdict)| from.result(check, verdict))
+            .collect();
+        Results {
+            connectivity,
+            experiments,
+        }
     }
 }
 
 /// The verdicts with a problem, or else a single one.
 fn summarize(mut verdicts: Vec<Verdict>) -> Vec<Verdict> {
-    let single = if verdicts.contains(&Verdict::PASSED) { Verdict::PASSED } else { Verdict::SKIPPED };
+    let single = if verdicts.contains(&Verdict::PASSED) {
+        Verdict::PASSED
+    } else {
+        Verdict::SKIPPED
+    };
     verdicts.retain(|verdict| verdict.problem.is_some());
-    if verdicts.is_empty() { vec![single] } else { verdicts }
+    if verdicts.is_empty() {
+        vec![single]
+    } else {
+        verdicts
+    }
 }
 
 /// Waits for the addresses of the imports. An earlier lookup would leave a negative answer in the caches of DNS.
@@ -145,13 +192,24 @@ async fn find_imports(
 ) -> Result<(), Failure> {
     let started = Instant::now();
     loop {
-        let imports = from.probe.cluster.get(&["serviceimports.multicluster.x-k8s.io"]).await?;
+        let imports = from
+            .probe
+            .cluster
+            .get(&["serviceimports.multicluster.x-k8s.io"])
+            .await?;
         for (to, request) in &mut *requests {
-            let import = imports.iter().find(|import| import.name() == to.probe.name());
+            let import = imports
+                .iter()
+                .find(|import| import.name() == to.probe.name());
             request.import = import.cloned().unwrap_or_default();
         }
-        let mut missing = requests.iter().map(|(_, it)| it).filter(|request| request.address().is_none());
-        if !missing.any(|request| verdicts::import(request).can_change(started.elapsed(), progress.timeout)) {
+        let mut missing = requests
+            .iter()
+            .map(|(_, it)| it)
+            .filter(|request| request.address().is_none());
+        if !missing.any(|request| {
+            verdicts::import(request).can_change(started.elapsed(), progress.timeout)
+        }) {
             return Ok(());
         }
         sleep(mesh::POLL_INTERVAL).await;
@@ -165,12 +223,17 @@ async fn call(
     zone: &mut ForwardedZone,
     progress: &Progress,
 ) -> Result<(), Failure> {
-    let mut open: Vec<_> = requests.iter_mut().map(|(to, request)| (*to, request)).collect();
+    let mut open: Vec<_> = requests
+        .iter_mut()
+        .map(|(to, request)| (*to, request))
+        .collect();
     open.retain(|(_, request)| request.address().is_some() && request.route.path().is_some());
     let (started, mut is_first, mut is_quiet) = (Instant::now(), true, true);
     while !open.is_empty() {
-        let mut hosts: Vec<String> =
-            open.iter().filter_map(|(_, it)| Some(it.address()?.to_owned())).collect();
+        let mut hosts: Vec<String> = open
+            .iter()
+            .filter_map(|(_, it)| Some(it.address()?.to_owned()))
+            .collect();
         if from.runs(Check::Dns) {
             hosts.extend(open.iter().map(|(to, _)| to.probe.host()));
         }
@@ -191,16 +254,21 @@ async fn call(
         is_first = false;
         if started.elapsed() >= QUIET && open.iter().any(|(_, it)| it.calls.dns.error.is_some()) {
             if std::mem::take(&mut is_quiet) {
-                progress
-                    .step(format_args!("waiting until the DNS of {} forwards clusterset.local", from.name));
+                progress.step(format_args!(
+                    "waiting until the DNS of {} forwards clusterset.local",
+                    from.name
+                ));
             }
             let pages = from.agent_pages("status").await;
-            zone.reported =
-                pages.iter().find_map(|it| Some(it.at("/kubernetes/dns/problem").as_str()?.to_owned()));
+            zone.reported = pages
+                .iter()
+                .find_map(|it| Some(it.at("/kubernetes/dns/problem").as_str()?.to_owned()));
         }
         open.retain(|(_, request)| {
             let verdicts = [verdicts::dns(request, zone), verdicts::import(request)];
-            verdicts.iter().any(|verdict| verdict.can_change(started.elapsed(), progress.timeout))
+            verdicts
+                .iter()
+                .any(|verdict| verdict.can_change(started.elapsed(), progress.timeout))
         });
     }
     Ok(())
@@ -212,6 +280,11 @@ async fn denial(from: &Site<'_>, to: &Site<'_>) -> Option<String> {
         return None;
     }
     let (namespace, name) = (&to.probe.cluster.namespace, to.probe.name());
-    let pages = to.agent_pages(&format!("access/{namespace}/{name}?client={}/none&tcp=", from.name)).await;
+    let pages = to
+        .agent_pages(&format!(
+            "access/{namespace}/{name}?client={}/none&tcp=",
+            from.name
+        ))
+        .await;
     pages.iter().find_map(verdicts::denial)
 }

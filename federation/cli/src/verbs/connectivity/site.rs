@@ -32,18 +32,35 @@ pub(super) struct Site<'a> {
 impl<'a> Site<'a> {
     pub(super) async fn read(probe: &'a Probe, skipped: &'a [Check]) -> Result<Self, Failure> {
         let cluster = &probe.cluster;
-        let found = cluster.get(&["deployment,configmap,service", AGENT, GATEWAY]).await?;
+        let found = cluster
+            .get(&["deployment,configmap,service", AGENT, GATEWAY])
+            .await?;
         let find = |kind, name| of_kind(&found, kind).find(|object| object.name() == name);
         let config_map = find("ConfigMap", AGENT).cloned().unwrap_or_default();
         let name = setting(&config_map, "cluster").and_then(|name| name.parse().ok());
         let (Some(agent), Some(name)) = (find("Deployment", AGENT).cloned(), name) else {
-            let cause =
-                format!("no agent runs in the namespace {} of {}", cluster.namespace, cluster.context);
-            return Err(problem(cause, format!("isthmus join --context {}", cluster.context)));
+            let cause = format!(
+                "no agent runs in the namespace {} of {}",
+                cluster.namespace, cluster.context
+            );
+            return Err(problem(
+                cause,
+                format!("isthmus join --context {}", cluster.context),
+            ));
         };
-        let agent_address = find("Service", AGENT).map_or("", |it| it.text("/spec/clusterIP")).to_owned();
+        let agent_address = find("Service", AGENT)
+            .map_or("", |it| it.text("/spec/clusterIP"))
+            .to_owned();
         let has_gateways = find("Deployment", GATEWAY).is_some();
-        Ok(Self { name, probe, agent, agent_address, config_map, has_gateways, skipped })
+        Ok(Self {
+            name,
+            probe,
+            agent,
+            agent_address,
+            config_map,
+            has_gateways,
+            skipped,
+        })
     }
 
     /// A value of the agent's configuration, without quotes.
@@ -71,7 +88,14 @@ impl<'a> Site<'a> {
     }
 
     pub(super) fn needs_probe(&self) -> bool {
-        [Check::Import, Check::Sidecar, Check::Ambient, Check::SocketLb].into_iter().any(|it| self.runs(it))
+        [
+            Check::Import,
+            Check::Sidecar,
+            Check::Ambient,
+            Check::SocketLb,
+        ]
+        .into_iter()
+        .any(|it| self.runs(it))
     }
 
     pub(super) async fn start(&self, progress: &Progress) -> Result<(), Failure> {
@@ -81,17 +105,30 @@ impl<'a> Site<'a> {
 
     /// No result if the check does not apply to the cluster.
     pub(super) fn result(&self, check: Check, verdict: Verdict) -> Option<Experiment> {
-        self.has(check).then(|| Experiment { cluster: self.name.clone(), check, verdict })
+        self.has(check).then(|| Experiment {
+            cluster: self.name.clone(),
+            check,
+            verdict,
+        })
     }
 
     /// A page of each agent that responds. The pages only improve a message, so errors are ignored.
     pub(super) async fn agent_pages(&self, path: &str) -> Vec<Value> {
-        let (cluster, selector) = (&self.probe.cluster, format!("--selector=app.kubernetes.io/name={AGENT}"));
+        let (cluster, selector) = (
+            &self.probe.cluster,
+            format!("--selector=app.kubernetes.io/name={AGENT}"),
+        );
         let pods = cluster.get(&["pods", &selector]).await.unwrap_or_default();
         let pages = pods.iter().map(async |pod| {
-            let pages = Pages::open(pod.name(), cluster.forward(pod.name(), AGENT_PORT)).await.ok()?;
+            let pages = Pages::open(pod.name(), cluster.forward(pod.name(), AGENT_PORT))
+                .await
+                .ok()?;
             serde_json::from_str(&pages.get(path).await.ok()?).ok()
         });
-        futures::future::join_all(pages).await.into_iter().flatten().collect()
+        futures::future::join_all(pages)
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
     }
 }

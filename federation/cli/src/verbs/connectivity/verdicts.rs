@@ -57,7 +57,13 @@ impl Verdict {
     pub(super) const SKIPPED: Self = Self::plain(Outcome::Skipped);
 
     const fn plain(outcome: Outcome) -> Self {
-        Self { outcome, problem: None, next: None, patience_seconds: 0, needs_manual_step: false }
+        Self {
+            outcome,
+            problem: None,
+            next: None,
+            patience_seconds: 0,
+            needs_manual_step: false,
+        }
     }
 
     fn failed(problem: String, next: impl Into<String>, patience_seconds: u64) -> Self {
@@ -70,7 +76,10 @@ impl Verdict {
     }
 
     fn inconclusive(problem: String, next: impl Into<String>, patience_seconds: u64) -> Self {
-        Self { outcome: Outcome::Inconclusive, ..Self::failed(problem, next, patience_seconds) }
+        Self {
+            outcome: Outcome::Inconclusive,
+            ..Self::failed(problem, next, patience_seconds)
+        }
     }
 
     /// Whether another attempt is useful after the problem has lasted for this time.
@@ -82,5 +91,7 @@ impl Verdict {
 /// The end of a message in one line. Kubernetes puts the cause last.
 fn detail(text: &str) -> String {
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    text.chars().skip(text.chars().count().saturating_sub(MAX_DETAIL)).collect()
+    text.chars()
+        .skip(text.chars().count().saturating_sub(MAX_DETAIL))
+        .collect()
 }

@@ -27,22 +27,38 @@ pub(super) async fn run(
     output: Format,
     first: Location,
 ) -> Result<(), Failure> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, arguments.port)).await.map_err(|error| {
-        Failure::new(Kind::Usage, format!("cannot listen on 127.0.0.1:{}: {error}", arguments.port))
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, arguments.port))
+        .await
+        .map_err(|error| {
+            Failure::new(
+                Kind::Usage,
+                format!("cannot listen on 127.0.0.1:{}: {error}", arguments.port),
+            )
             .hint("choose another port with --port, or omit it")
-    })?;
+        })?;
     let port = listener.local_addr().map_err(Failure::from_io)?.port();
     let (server, current) = watch::channel(String::new());
     let routes = proxy::routes(port, first.tls.clone(), current)?;
     let announce = |location: &Location, tunnel: &ForwardedPort| {
         server.send_replace(format!("https://{}", tunnel.address));
-        let url = format!("http://127.0.0.1:{port}/dashboard/#link={}", location.response.secret);
+        let url = format!(
+            "http://127.0.0.1:{port}/dashboard/#link={}",
+            location.response.secret
+        );
         let (server, life) = (location.response.server_id, location.response.life_seconds);
         note(format_args!(
             "Forwarding 127.0.0.1:{port} to the dashboard of server {server} until Ctrl-C. The link works once, within {}.",
             format_age(life.saturating_mul(1_000))
         ));
-        print(&DashboardLink { server, url: url.clone(), life_seconds: Some(life) }, output).map(|()| url)
+        print(
+            &DashboardLink {
+                server,
+                url: url.clone(),
+                life_seconds: Some(life),
+            },
+            output,
+        )
+        .map(|()| url)
     };
     let mut tunnel = first.forward().await?;
     let url = announce(&first, &tunnel)?;
@@ -76,13 +92,26 @@ pub(super) async fn run(
 }
 
 async fn open_browser(url: &str) {
-    let default = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
-    let program =
-        std::env::var("BROWSER").ok().filter(|it| !it.is_empty()).unwrap_or_else(|| default.to_owned());
+    let default = if cfg!(target_os = "macos") {
+        "open"
+    } else {
+        "xdg-open"
+    };
+    let program = std::env::var("BROWSER")
+        .ok()
+        .filter(|it| !it.is_empty())
+        .unwrap_or_else(|| default.to_owned());
     let mut browser = Command::new(&program);
     // In its own process group, a new browser does not end with Ctrl-C.
-    browser.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    browser
+        .arg(url)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .process_group(0);
     if !browser.status().await.is_ok_and(|status| status.success()) {
-        note(format_args!("{program} did not open a browser. Open the link yourself."));
+        note(format_args!(
+            "{program} did not open a browser. Open the link yourself."
+        ));
     }
 }

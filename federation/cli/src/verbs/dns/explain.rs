@@ -70,27 +70,46 @@ pub fn report(
             .hint("use A, AAAA, SRV or TXT")
     })?;
     let name = full_name(name)?;
-    let table =
-        visible.view.clusters.get(from).and_then(|cluster| table(visible, cluster)).unwrap_or_default();
+    let table = visible
+        .view
+        .clusters
+        .get(from)
+        .and_then(|cluster| table(visible, cluster))
+        .unwrap_or_default();
     let (code, records, reason) = match look_up(Some(&table), &name, kind) {
         None => {
             let reason =
-                "the name is not under clusterset.local, so the agent asks its upstream servers".to_owned();
+                "the name is not under clusterset.local, so the agent asks its upstream servers"
+                    .to_owned();
             (None, Vec::new(), reason)
         }
         Some(Answer::Records { answers, .. }) => {
-            let records = answers.iter().map(|record| record.data.to_string().trim().to_owned()).collect();
+            let records = answers
+                .iter()
+                .map(|record| record.data.to_string().trim().to_owned())
+                .collect();
             (Some("NOERROR"), records, why_found(&table, &name))
         }
-        Some(Answer::NoData) => {
-            (Some("NOERROR"), Vec::new(), format!("the name exists, but has no {kind} records"))
-        }
-        Some(Answer::NxDomain | Answer::NotLoaded) => {
-            (Some("NXDOMAIN"), Vec::new(), why_missing(all, visible, &table, &name, from))
-        }
+        Some(Answer::NoData) => (
+            Some("NOERROR"),
+            Vec::new(),
+            format!("the name exists, but has no {kind} records"),
+        ),
+        Some(Answer::NxDomain | Answer::NotLoaded) => (
+            Some("NXDOMAIN"),
+            Vec::new(),
+            why_missing(all, visible, &table, &name, from),
+        ),
     };
     let (name, record_type, from) = (name.to_string(), kind.to_string(), from.to_string());
-    Ok(DnsExplanation { name, record_type, from, code, records, reason })
+    Ok(DnsExplanation {
+        name,
+        record_type,
+        from,
+        code,
+        records,
+        reason,
+    })
 }
 
 /// The records that the agent of the cluster makes.
@@ -106,14 +125,29 @@ fn table(visible: &CatalogView, cluster: &Cluster) -> Option<Arc<DnsTable>> {
         pod_access: PodAccess::default(),
         paths: agent_imports::LocalPaths::default(),
     };
-    Some(plan(&visible.view, &LocalView::default(), &config, &FailoverContext::default()).dns)
+    Some(
+        plan(
+            &visible.view,
+            &LocalView::default(),
+            &config,
+            &FailoverContext::default(),
+        )
+        .dns,
+    )
 }
 
 /// A service such as `echo.demo` stands for its full name.
 fn full_name(text: &str) -> Result<Name, Failure> {
     let is_short = !text.ends_with('.') && !text.contains(".svc.");
-    let service = if is_short { parse_service(text).ok() } else { None };
-    let full = service.map_or_else(|| text.trim_end_matches('.').to_owned(), |service| service.host());
+    let service = if is_short {
+        parse_service(text).ok()
+    } else {
+        None
+    };
+    let full = service.map_or_else(
+        || text.trim_end_matches('.').to_owned(),
+        |service| service.host(),
+    );
     Name::from_ascii(format!("{full}.")).map_err(|error| {
         Failure::new(Kind::Usage, format!("invalid name {text}: {error}"))
             .hint("use a full name, or a service such as echo.demo")
@@ -137,7 +171,8 @@ fn service_of(name: &Name) -> Option<ServiceId> {
 }
 
 fn why_found(table: &DnsTable, name: &Name) -> String {
-    let Some((id, service)) = service_of(name).and_then(|id| table.services.get_key_value(&id)) else {
+    let Some((id, service)) = service_of(name).and_then(|id| table.services.get_key_value(&id))
+    else {
         return "the agent has this record itself".to_owned();
     };
     let kind = match &service.kind {
@@ -146,7 +181,10 @@ fn why_found(table: &DnsTable, name: &Name) -> String {
         }
         DnsKind::Headless(_) => "the service is headless, so clients get its ready endpoints",
     };
-    format!("{kind}. A Kubernetes cluster without the namespace {} answers NXDOMAIN instead", id.namespace)
+    format!(
+        "{kind}. A Kubernetes cluster without the namespace {} answers NXDOMAIN instead",
+        id.namespace
+    )
 }
 
 fn why_missing(
@@ -176,14 +214,24 @@ impl DnsExplanation {
         if self.code != Some("NXDOMAIN") {
             return Ok(());
         }
-        Err(Failure::new(Kind::NotFound, format!("{name} does not exist in cluster {from}"))
-            .hint("list the exported services: isthmus services"))
+        Err(Failure::new(
+            Kind::NotFound,
+            format!("{name} does not exist in cluster {from}"),
+        )
+        .hint("list the exported services: isthmus services"))
     }
 }
 
 impl Report for DnsExplanation {
     fn to_text(&self) -> String {
-        let Self { name, record_type, from, records, reason, .. } = self;
+        let Self {
+            name,
+            record_type,
+            from,
+            records,
+            reason,
+            ..
+        } = self;
         let code = self.code.unwrap_or("depends on the upstream servers");
         let records: String = records
             .iter()

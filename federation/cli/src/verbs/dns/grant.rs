@@ -24,16 +24,30 @@ pub(super) struct GrantedHost {
 
 /// The grant of each cluster in the arguments.
 pub(super) fn grants(arguments: &GrantArgs) -> Result<Grants, Failure> {
-    let GrantArgs { clusters, order, weights } = arguments;
+    let GrantArgs {
+        clusters,
+        order,
+        weights,
+    } = arguments;
     if order.len() > usize::from(u8::MAX) {
-        return Err(Failure::new(Kind::Usage, "--order has too many clusters").hint("list at most 255"));
+        return Err(
+            Failure::new(Kind::Usage, "--order has too many clusters").hint("list at most 255")
+        );
     }
     let nearest = clusters.iter().map(|cluster| (cluster, 0, None));
-    let ordered = order.iter().zip(0..=u8::MAX).map(|(cluster, priority)| (cluster, priority, None));
-    let weighted = weights.iter().map(|(cluster, weight)| (cluster, 0, Some(*weight)));
+    let ordered = order
+        .iter()
+        .zip(0..=u8::MAX)
+        .map(|(cluster, priority)| (cluster, priority, None));
+    let weighted = weights
+        .iter()
+        .map(|(cluster, weight)| (cluster, 0, Some(*weight)));
     let mut grants = Grants::new();
     for (cluster, priority, weight) in nearest.chain(ordered).chain(weighted) {
-        if grants.insert(cluster.clone(), HostGrant { priority, weight }).is_some() {
+        if grants
+            .insert(cluster.clone(), HostGrant { priority, weight })
+            .is_some()
+        {
             let cause = format!("cluster {cluster} is listed twice");
             return Err(Failure::new(Kind::Usage, cause).hint("list each cluster once"));
         }
@@ -42,25 +56,47 @@ pub(super) fn grants(arguments: &GrantArgs) -> Result<Grants, Failure> {
 }
 
 /// Replaces the grants of `host`.
-pub(super) async fn set(client: &Client, host: GlobalHost, grants: Grants) -> Result<GrantedHost, Failure> {
+pub(super) async fn set(
+    client: &Client,
+    host: GlobalHost,
+    grants: Grants,
+) -> Result<GrantedHost, Failure> {
     let request = GrantHostRequest {
         host: host.to_string(),
-        grants: grants.iter().map(|(cluster, grant)| (cluster.to_string(), grant.into())).collect(),
+        grants: grants
+            .iter()
+            .map(|(cluster, grant)| (cluster.to_string(), grant.into()))
+            .collect(),
     };
-    let revision = client.call(client.admin.grant_host(&request)).await?.revision;
-    Ok(GrantedHost { host, grants, revision })
+    let revision = client
+        .call(client.admin.grant_host(&request))
+        .await?
+        .revision;
+    Ok(GrantedHost {
+        host,
+        grants,
+        revision,
+    })
 }
 
 /// Removes the grants of `host`. It is no error if there are none, so that a script can repeat the command.
 pub(super) async fn revoke(client: &Client, host: GlobalHost) -> Result<GrantedHost, Failure> {
     let clusters = client.catalog(None).await?.view.clusters;
     let revoked = set(client, host.clone(), Grants::new()).await?;
-    let is_granted = |pattern: &GlobalHost| clusters.values().any(|it| it.host_grants.contains_key(pattern));
+    let is_granted = |pattern: &GlobalHost| {
+        clusters
+            .values()
+            .any(|it| it.host_grants.contains_key(pattern))
+    };
     if !is_granted(&host) {
-        note(format_args!("note: {host} had no grant; list the hosts: isthmus dns hosts"));
+        note(format_args!(
+            "note: {host} had no grant; list the hosts: isthmus dns hosts"
+        ));
     }
     if let Some(wildcard) = host.patterns().skip(1).find(is_granted) {
-        note(format_args!("note: the grant of {wildcard} applies to {host}"));
+        note(format_args!(
+            "note: the grant of {wildcard} applies to {host}"
+        ));
     }
     Ok(revoked)
 }
@@ -68,9 +104,18 @@ pub(super) async fn revoke(client: &Client, host: GlobalHost) -> Result<GrantedH
 /// A grant in words, for example `priority 1` or `weight 3`.
 pub(super) fn describe(grant: HostGrant) -> String {
     match grant {
-        HostGrant { priority, weight: None } => format!("priority {priority}"),
-        HostGrant { priority: 0, weight: Some(weight) } => format!("weight {weight}"),
-        HostGrant { priority, weight: Some(weight) } => format!("priority {priority}, weight {weight}"),
+        HostGrant {
+            priority,
+            weight: None,
+        } => format!("priority {priority}"),
+        HostGrant {
+            priority: 0,
+            weight: Some(weight),
+        } => format!("weight {weight}"),
+        HostGrant {
+            priority,
+            weight: Some(weight),
+        } => format!("priority {priority}, weight {weight}"),
     }
 }
 
@@ -95,12 +140,18 @@ mod tests {
     use crate::arguments::{Arguments, DnsCommand, Verb};
 
     fn parse(flags: &str) -> Option<String> {
-        let words = ["isthmus", "dns", "grant", "*.g.test"].into_iter().chain(flags.split_whitespace());
-        let Verb::Dns(DnsCommand::Grant { grant, .. }) = Arguments::try_parse_from(words).ok()?.verb else {
+        let words = ["isthmus", "dns", "grant", "*.g.test"]
+            .into_iter()
+            .chain(flags.split_whitespace());
+        let Verb::Dns(DnsCommand::Grant { grant, .. }) =
+            Arguments::try_parse_from(words).ok()?.verb
+        else {
             return None;
         };
-        let grants =
-            grants(&grant).ok()?.into_iter().map(|(cluster, grant)| format!("{cluster} {}", describe(grant)));
+        let grants = grants(&grant)
+            .ok()?
+            .into_iter()
+            .map(|(cluster, grant)| format!("{cluster} {}", describe(grant)));
         Some(Vec::from_iter(grants).join("; "))
     }
 

@@ -44,7 +44,12 @@ pub(super) struct HostCluster {
 pub fn report(catalog: &CatalogView) -> Hosts {
     let hosts = global_hosts(&catalog.view.clusters).into_iter();
     Hosts {
-        hosts: hosts.map(|host| Host { host: host.clone(), clusters: clusters(catalog, host) }).collect(),
+        hosts: hosts
+            .map(|host| Host {
+                host: host.clone(),
+                clusters: clusters(catalog, host),
+            })
+            .collect(),
     }
 }
 
@@ -53,13 +58,27 @@ fn clusters(catalog: &CatalogView, host: &GlobalHost) -> Vec<HostCluster> {
     // The measurements of a cluster without a lease are outdated, and its name server is probably down.
     let has_leases = clusters.values().any(|it| it.lease.is_held());
     let mut targets = BTreeMap::new();
-    for from in clusters.values().filter(|it| it.lease.is_held() || !has_leases) {
-        let inputs = catalog.failover_inputs.get(&from.id).cloned().unwrap_or_default();
-        let caller =
-            Caller { cluster: &from.id, clusters, inputs: &inputs, loads: &NO_LOADS, now: catalog.now };
+    for from in clusters
+        .values()
+        .filter(|it| it.lease.is_held() || !has_leases)
+    {
+        let inputs = catalog
+            .failover_inputs
+            .get(&from.id)
+            .cloned()
+            .unwrap_or_default();
+        let caller = Caller {
+            cluster: &from.id,
+            clusters,
+            inputs: &inputs,
+            loads: &NO_LOADS,
+            now: catalog.now,
+        };
         for target in caller.rank_host(host, true) {
             let (state, share) = (target.state, target.share);
-            let (worst, shares) = targets.entry(target.cluster.clone()).or_insert((target, BTreeMap::new()));
+            let (worst, shares) = targets
+                .entry(target.cluster.clone())
+                .or_insert((target, BTreeMap::new()));
             worst.state = state.max(worst.state);
             if share > 0 {
                 shares.insert(from.id.clone(), share);
@@ -67,11 +86,33 @@ fn clusters(catalog: &CatalogView, host: &GlobalHost) -> Vec<HostCluster> {
         }
     }
     let rows = clusters.values().filter_map(|cluster| {
-        let (HostTarget { ingress, grant, state, .. }, answered_by) = targets.remove(&cluster.id)?;
+        let (
+            HostTarget {
+                ingress,
+                grant,
+                state,
+                ..
+            },
+            answered_by,
+        ) = targets.remove(&cluster.id)?;
         let is_published = host.find_in(&cluster.ingress_hosts).is_some();
-        let state = if is_published { state.as_str() } else { NOT_PUBLISHED };
-        let (addresses, alias) = (ingress.addresses, ingress.alias.map(|alias| alias.to_string()));
-        Some(HostCluster { cluster: cluster.id.clone(), addresses, alias, grant, state, answered_by })
+        let state = if is_published {
+            state.as_str()
+        } else {
+            NOT_PUBLISHED
+        };
+        let (addresses, alias) = (
+            ingress.addresses,
+            ingress.alias.map(|alias| alias.to_string()),
+        );
+        Some(HostCluster {
+            cluster: cluster.id.clone(),
+            addresses,
+            alias,
+            grant,
+            state,
+            answered_by,
+        })
     });
     rows.collect()
 }
@@ -79,13 +120,20 @@ fn clusters(catalog: &CatalogView, host: &GlobalHost) -> Vec<HostCluster> {
 impl Host {
     /// Whether this is a wildcard whose grant only covers other hosts.
     pub(super) fn is_unpublished_wildcard(&self) -> bool {
-        self.host.as_str().starts_with('*') && self.clusters.iter().all(|it| it.state == NOT_PUBLISHED)
+        self.host.as_str().starts_with('*')
+            && self.clusters.iter().all(|it| it.state == NOT_PUBLISHED)
     }
 
     fn note(&self) -> Option<String> {
         let host = &self.host;
         let names = |keep: fn(&&HostCluster) -> bool| {
-            Vec::from_iter(self.clusters.iter().filter(keep).map(|it| it.cluster.as_str())).join(",")
+            Vec::from_iter(
+                self.clusters
+                    .iter()
+                    .filter(keep)
+                    .map(|it| it.cluster.as_str()),
+            )
+            .join(",")
         };
         let not_granted = names(|it| it.state == HostState::NotGranted.as_str());
         if !not_granted.is_empty() {
@@ -111,10 +159,21 @@ impl Report for Hosts {
         if self.hosts.is_empty() {
             return "No global hosts. To publish one, annotate its Gateway with isthmus.dev/global: \"true\"\n".to_owned();
         }
-        let mut table = Table::new(&["HOST", "CLUSTER", "ADDRESSES", "GRANT", "STATE", "ANSWERED BY"]);
+        let mut table = Table::new(&[
+            "HOST",
+            "CLUSTER",
+            "ADDRESSES",
+            "GRANT",
+            "STATE",
+            "ANSWERED BY",
+        ]);
         for Host { host, clusters } in &self.hosts {
             for row in clusters {
-                let addresses = row.addresses.iter().map(ToString::to_string).chain(row.alias.clone());
+                let addresses = row
+                    .addresses
+                    .iter()
+                    .map(ToString::to_string)
+                    .chain(row.alias.clone());
                 let answered_by = row.answered_by.iter().map(|(from, share)| match *share {
                     TOTAL_SHARE => from.to_string(),
                     share => format!("{from} {}", format_share(share)),

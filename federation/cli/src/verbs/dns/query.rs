@@ -31,9 +31,14 @@ impl Server {
         let mut query = Message::new(rand::random(), MessageType::Query, OpCode::Query);
         query.metadata.recursion_desired = self.asks_recursion;
         query.add_query(Query::query(name.clone(), kind));
-        query.edns.insert(Edns::new()).set_max_payload(MAX_UDP_BYTES);
+        query
+            .edns
+            .insert(Edns::new())
+            .set_max_payload(MAX_UDP_BYTES);
         for _ in 0..ATTEMPTS {
-            let Ok(response) = timeout(TIMEOUT, self.exchange(&query)).await else { continue };
+            let Ok(response) = timeout(TIMEOUT, self.exchange(&query)).await else {
+                continue;
+            };
             let response = response?;
             if !response.truncation || self.transport == Transport::Tcp {
                 return Ok(response);
@@ -59,12 +64,16 @@ impl Server {
         } else {
             let mut stream = TcpStream::connect(self.address).await?;
             let length = u16::try_from(packet.len()).map_err(io::Error::other)?;
-            stream.write_all(&[&length.to_be_bytes(), packet.as_slice()].concat()).await?;
+            stream
+                .write_all(&[&length.to_be_bytes(), packet.as_slice()].concat())
+                .await?;
             received.resize(stream.read_u16().await?.into(), 0);
             stream.read_exact(&mut received).await?;
         }
         match Message::from_vec(&received) {
-            Ok(response) if response.id == query.id && response.message_type == MessageType::Response => {
+            Ok(response)
+                if response.id == query.id && response.message_type == MessageType::Response =>
+            {
                 Ok(response)
             }
             _ => Err(io::Error::other("invalid DNS response")),
@@ -82,7 +91,10 @@ pub(super) fn to_text(name: &Name) -> String {
     if name.is_root() {
         return ".".to_owned();
     }
-    name.to_lowercase().to_ascii().trim_end_matches('.').to_owned()
+    name.to_lowercase()
+        .to_ascii()
+        .trim_end_matches('.')
+        .to_owned()
 }
 
 /// The targets of the NS records of `zone`.

@@ -27,7 +27,12 @@ impl Preview {
     /// # Errors
     /// When the servers would reject the request itself, whatever it does to the clients.
     pub fn new(catalog: &CatalogView, request: &Request) -> Result<Self, Failure> {
-        let Request { cluster, scope, options, .. } = request;
+        let Request {
+            cluster,
+            scope,
+            options,
+            ..
+        } = request;
         if request.over_seconds > MAX_OVER_MILLIS / 1_000 {
             let cause = format!("a drain takes at most {} seconds", MAX_OVER_MILLIS / 1_000);
             return Err(Failure::new(Kind::Refused, cause));
@@ -37,13 +42,24 @@ impl Preview {
         let simulation =
             simulate::report(catalog, &scenario, None).map_err(|it| it.with_kind(Kind::Refused))?;
         let needs_agent = matches!(scope, DrainScope::Zone(_)) || options.close_after_ms.is_some();
-        if needs_agent && catalog.view.clusters.get(cluster).is_some_and(|it| it.connectivity.is_none()) {
+        if needs_agent
+            && catalog
+                .view
+                .clusters
+                .get(cluster)
+                .is_some_and(|it| it.connectivity.is_none())
+        {
             let cause = format!(
                 "the agent of {cluster} has an earlier release, which lacks --zone and --close-after"
             );
-            return Err(Failure::new(Kind::Refused, cause).hint("upgrade the cluster: isthmus upgrade"));
+            return Err(
+                Failure::new(Kind::Refused, cause).hint("upgrade the cluster: isthmus upgrade")
+            );
         }
-        Ok(Self { accepted: request.force || simulation.stranded.is_empty(), simulation })
+        Ok(Self {
+            accepted: request.force || simulation.stranded.is_empty(),
+            simulation,
+        })
     }
 
     /// Returns a failure if the servers would reject the drain.
@@ -51,7 +67,9 @@ impl Preview {
         if self.accepted {
             return Ok(());
         }
-        self.simulation.to_result().map_err(|failure| failure.hint("to drain anyway, use --force"))
+        self.simulation
+            .to_result()
+            .map_err(|failure| failure.hint("to drain anyway, use --force"))
     }
 }
 
@@ -62,6 +80,9 @@ impl Report for Preview {
             (true, false) => "accept this drain only because of --force",
             (false, _) => "reject this drain",
         };
-        format!("{}\nThe servers would {verdict}. Nothing has changed.\n", self.simulation.to_text())
+        format!(
+            "{}\nThe servers would {verdict}. Nothing has changed.\n",
+            self.simulation.to_text()
+        )
     }
 }

@@ -48,7 +48,15 @@ impl<'a> Progress<'a> {
     /// Follows the request that `revision` contains.
     pub fn new(request: &'a Request, revision: u64, until: Wait) -> Self {
         let latest = (0, Duration::ZERO);
-        Self { request, revision, until, audit_position: 0, started_at: None, moved_at: None, latest }
+        Self {
+            request,
+            revision,
+            until,
+            audit_position: 0,
+            started_at: None,
+            moved_at: None,
+            latest,
+        }
     }
 
     /// The number of the last audit entry that [`Self::advance`] has read.
@@ -64,7 +72,11 @@ impl<'a> Progress<'a> {
         self.until == Wait::Settled
             && self.request.gateway.is_none()
             && self.request.traffic == Traffic::NONE
-            && catalog.view.clusters.get(&self.request.cluster).is_some_and(is_reported)
+            && catalog
+                .view
+                .clusters
+                .get(&self.request.cluster)
+                .is_some_and(is_reported)
     }
 
     /// Takes the catalog, the new audit entries, and the time since the servers accepted the request.
@@ -82,10 +94,12 @@ impl<'a> Progress<'a> {
         if revision > self.latest.0 {
             self.latest = (revision, elapsed);
         } else if elapsed.saturating_sub(self.latest.1) >= STALL_TIMEOUT {
-            let cause = format!("the server has applied no change for {} s", STALL_TIMEOUT.as_secs());
-            return Err(
-                Failure::new(Kind::Unreachable, cause).hint("check the servers and agents: isthmus status")
+            let cause = format!(
+                "the server has applied no change for {} s",
+                STALL_TIMEOUT.as_secs()
             );
+            return Err(Failure::new(Kind::Unreachable, cause)
+                .hint("check the servers and agents: isthmus status"));
         }
         // A follower can lag behind the request.
         if revision < self.revision {
@@ -96,7 +110,10 @@ impl<'a> Progress<'a> {
             return Err(Failure::new(Kind::NotFound, cause));
         };
         let started_at = *self.started_at.get_or_insert(catalog.now);
-        let expires_at = request.options.expires_after_ms.map(|after| started_at.plus(after));
+        let expires_at = request
+            .options
+            .expires_after_ms
+            .map(|after| started_at.plus(after));
         let has_expired = expires_at.is_some_and(|at| at <= catalog.now);
         let traffic = request.traffic_in(cluster);
         let mut drains = catalog.drains.iter().flatten();
@@ -106,7 +123,11 @@ impl<'a> Progress<'a> {
             percent: traffic.get(),
             revision: self.revision,
             expires_unix_millis: expires_at.map(|at| at.0),
-            max_error_increase: if has_expired { None } else { request.options.max_error_increase },
+            max_error_increase: if has_expired {
+                None
+            } else {
+                request.options.max_error_increase
+            },
             open_connections: listed.and_then(|listed| listed.open_connections),
         };
         if self.until == Wait::Accepted || has_expired {
@@ -119,12 +140,18 @@ impl<'a> Progress<'a> {
         }
         // For example, the gateway is gone, or a backup was restored.
         if catalog.now.since(started_at)
-            > request.over_seconds.saturating_mul(1_000).saturating_add(CLOCK_MARGIN_MS)
+            > request
+                .over_seconds
+                .saturating_mul(1_000)
+                .saturating_add(CLOCK_MARGIN_MS)
         {
-            let cause = format!("{} has not reached {} in time", request.subject(), request.traffic);
-            return Err(
-                Failure::new(Kind::Refused, cause).hint("show its state: isthmus drains, isthmus clusters")
+            let cause = format!(
+                "{} has not reached {} in time",
+                request.subject(),
+                request.traffic
             );
+            return Err(Failure::new(Kind::Refused, cause)
+                .hint("show its state: isthmus drains, isthmus clusters"));
         }
         Ok(Step::Waiting(Some(status.summary())))
     }
@@ -133,11 +160,16 @@ impl<'a> Progress<'a> {
     fn read(&mut self, entry: &AuditEntry) -> Result<(), Failure> {
         self.audit_position = entry.number;
         let subject = self.request.subject();
-        let Some(rest) = entry.subject.strip_prefix(&subject) else { return Ok(()) };
+        let Some(rest) = entry.subject.strip_prefix(&subject) else {
+            return Ok(());
+        };
         match entry.action.as_str() {
             "drain_aborted" if entry.revision > self.revision && rest.starts_with(':') => {
-                Err(Failure::new(Kind::Refused, format!("the servers aborted the drain of {subject}{rest}"))
-                    .hint("the traffic has returned; find the failing calls: isthmus traffic"))
+                Err(Failure::new(
+                    Kind::Refused,
+                    format!("the servers aborted the drain of {subject}{rest}"),
+                )
+                .hint("the traffic has returned; find the failing calls: isthmus traffic"))
             }
             "drain_asked" | "gateway_drain_asked" if rest.starts_with(" to ") => {
                 if entry.revision == self.revision {
@@ -146,8 +178,12 @@ impl<'a> Progress<'a> {
                 if entry.revision <= self.revision {
                     return Ok(());
                 }
-                let cause = format!("another request replaced this one: {} set {subject}{rest}", entry.actor);
-                Err(Failure::new(Kind::Refused, cause).hint("show the present state: isthmus drains"))
+                let cause = format!(
+                    "another request replaced this one: {} set {subject}{rest}",
+                    entry.actor
+                );
+                Err(Failure::new(Kind::Refused, cause)
+                    .hint("show the present state: isthmus drains"))
             }
             _ => Ok(()),
         }
@@ -163,15 +199,22 @@ impl<'a> Progress<'a> {
     ) -> Result<Step, Failure> {
         let (options, since) = (self.request.options, elapsed.saturating_sub(moved_at));
         // The delay of closing begins after `--over`, also if an earlier drain has already moved the traffic.
-        let since_end = elapsed.saturating_sub(moved_at.max(Duration::from_secs(self.request.over_seconds)));
+        let since_end =
+            elapsed.saturating_sub(moved_at.max(Duration::from_secs(self.request.over_seconds)));
         if self.until != Wait::Settled {
             return Ok(Step::Done(status));
         }
         if options.max_error_increase.is_some() && since < ABORT_DELAY {
-            let line = format!("all traffic has moved; watching for errors for {} s", ABORT_DELAY.as_secs());
+            let line = format!(
+                "all traffic has moved; watching for errors for {} s",
+                ABORT_DELAY.as_secs()
+            );
             return Ok(Step::Waiting(Some(line)));
         }
-        match (options.close_after_ms.map(Duration::from_millis), status.open_connections) {
+        match (
+            options.close_after_ms.map(Duration::from_millis),
+            status.open_connections,
+        ) {
             (None, None) if expects_report && since < REPORT_TIMEOUT => Ok(Step::Waiting(None)),
             (None, _) | (_, Some(0)) => Ok(Step::Done(status)),
             (Some(delay), open) if since_end < delay + CLOSE_TIMEOUT => {

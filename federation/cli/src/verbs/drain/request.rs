@@ -27,7 +27,15 @@ impl Request {
     /// A request for the whole cluster, without options.
     pub fn new(cluster: ClusterId, traffic: Traffic, over_seconds: u64) -> Self {
         let (scope, options) = Default::default();
-        Self { cluster, gateway: None, scope, traffic, over_seconds, options, force: false }
+        Self {
+            cluster,
+            gateway: None,
+            scope,
+            traffic,
+            over_seconds,
+            options,
+            force: false,
+        }
     }
 
     /// Whether it needs the call `StartDrain`, which servers of earlier releases lack.
@@ -37,10 +45,18 @@ impl Request {
 
     /// Names the clusters whose agents ignore the drain of a service.
     pub fn warning(&self, view: &FederationView) -> Option<String> {
-        let (DrainScope::Service(service), Traffic::NONE) = (&self.scope, self.traffic) else { return None };
+        let (DrainScope::Service(service), Traffic::NONE) = (&self.scope, self.traffic) else {
+            return None;
+        };
         let export = view.exports.get(service)?.get(&self.cluster)?;
-        let ignores = |client: &&Cluster| client.connectivity.is_none() && export.visible_to(&client.id);
-        let names: Vec<&str> = view.clusters.values().filter(ignores).map(|it| it.id.as_str()).collect();
+        let ignores =
+            |client: &&Cluster| client.connectivity.is_none() && export.visible_to(&client.id);
+        let names: Vec<&str> = view
+            .clusters
+            .values()
+            .filter(ignores)
+            .map(|it| it.id.as_str())
+            .collect();
         (!names.is_empty()).then(|| {
             format!(
                 "warning: clients in {} keep calling {}: their agents have an earlier release, which ignores the drain of a service",
@@ -61,7 +77,11 @@ impl Request {
     /// The present traffic of the target.
     pub(super) fn traffic_in(&self, cluster: &Cluster) -> Traffic {
         match self.gateway {
-            Some(gateway) => cluster.gateway_traffic.get(&gateway).copied().unwrap_or_default(),
+            Some(gateway) => cluster
+                .gateway_traffic
+                .get(&gateway)
+                .copied()
+                .unwrap_or_default(),
             None => cluster.traffic_in(&self.scope),
         }
     }

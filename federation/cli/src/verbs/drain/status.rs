@@ -45,32 +45,54 @@ pub struct DrainStatus {
 }
 
 impl Drained {
-    pub(crate) fn new(cluster: &ClusterId, scope: &DrainScope, gateway: Option<SocketAddr>) -> Self {
+    pub(crate) fn new(
+        cluster: &ClusterId,
+        scope: &DrainScope,
+        gateway: Option<SocketAddr>,
+    ) -> Self {
         let (service, zone) = match scope {
             DrainScope::Cluster => (None, None),
             DrainScope::Service(service) => (Some(service.to_string()), None),
             DrainScope::Zone(zone) => (None, Some(zone.to_string())),
         };
-        Self { cluster: cluster.to_string(), gateway, service, zone }
+        Self {
+            cluster: cluster.to_string(),
+            gateway,
+            service,
+            zone,
+        }
     }
 
     /// `gateway ADDRESS`, `service NAME` or `zone NAME`; `None` for the whole cluster.
     pub(crate) fn part(&self) -> Option<String> {
         let gateway = self.gateway.map(|gateway| format!("gateway {gateway}"));
-        let service = self.service.as_ref().map(|service| format!("service {service}"));
-        gateway.or(service).or_else(|| self.zone.as_ref().map(|zone| format!("zone {zone}")))
+        let service = self
+            .service
+            .as_ref()
+            .map(|service| format!("service {service}"));
+        gateway
+            .or(service)
+            .or_else(|| self.zone.as_ref().map(|zone| format!("zone {zone}")))
     }
 }
 
 impl DrainStatus {
     /// The first line of the text, which also shows the progress.
     pub(super) fn summary(&self) -> String {
-        let part = self.target.part().map(|part| format!("{part} of ")).unwrap_or_default();
+        let part = self
+            .target
+            .part()
+            .map(|part| format!("{part} of "))
+            .unwrap_or_default();
         let state = match (self.percent, self.open_connections) {
             (0, None) => "is drained; open connections may continue".to_owned(),
-            (0, Some(0)) => "is drained; its east-west gateways have no open connections".to_owned(),
+            (0, Some(0)) => {
+                "is drained; its east-west gateways have no open connections".to_owned()
+            }
             (0, Some(1)) => "is drained; its east-west gateways have 1 open connection".to_owned(),
-            (0, Some(open)) => format!("is drained; its east-west gateways have {open} open connections"),
+            (0, Some(open)) => {
+                format!("is drained; its east-west gateways have {open} open connections")
+            }
             (100, _) => "receives its normal traffic".to_owned(),
             (percent, _) => format!("receives {percent} % of its normal traffic"),
         };
@@ -82,7 +104,10 @@ impl Report for DrainStatus {
     fn to_text(&self) -> String {
         let mut text = format!("{}\n", self.summary());
         if let Some(at) = self.expires_unix_millis {
-            text.push_str(&format!("The traffic returns from {}.\n", format_unix_millis(at)));
+            text.push_str(&format!(
+                "The traffic returns from {}.\n",
+                format_unix_millis(at)
+            ));
         }
         if let Some(limit) = self.max_error_increase {
             text.push_str(&format!(

@@ -31,14 +31,21 @@ pub(super) fn drained_zones(cluster: Option<&Cluster>, export: &Export) -> BTree
         DrainScope::Zone(zone) if scope.affects(export) => Some((zone.to_string(), traffic.get())),
         _ => None,
     };
-    cluster.into_iter().flat_map(|cluster| &cluster.partial_traffic).filter_map(zone).collect()
+    cluster
+        .into_iter()
+        .flat_map(|cluster| &cluster.partial_traffic)
+        .filter_map(zone)
+        .collect()
 }
 
 /// The lines below the table of exporters.
 pub(super) fn to_text(explanation: &Explanation) -> String {
     let mut text = String::new();
     if let Some(demand) = explanation.demand_per_second {
-        text.push_str(&format!("Demand of the clients in {}: {}\n", explanation.from, demand.0));
+        text.push_str(&format!(
+            "Demand of the clients in {}: {}\n",
+            explanation.from, demand.0
+        ));
     }
     for exporter in &explanation.exporters {
         for (zone, percent) in &exporter.drained_zones {

@@ -31,18 +31,29 @@ impl Report for Explanation {
         }
         if !self.conflicts.is_empty() {
             let conflicts = self.conflicts.join(", ");
-            text.push_str(&format!("Conflicting exports ({conflicts}): the oldest export applies\n"));
+            text.push_str(&format!(
+                "Conflicting exports ({conflicts}): the oldest export applies\n"
+            ));
         }
         if !self.exporters.is_empty() {
-            let has_capacity = self.exporters.iter().any(|exporter| exporter.capacity_per_second.is_some());
+            let has_capacity = self
+                .exporters
+                .iter()
+                .any(|exporter| exporter.capacity_per_second.is_some());
             let mut headings = vec!["EXPORTER", "SCOPE", "READY", "AGE", "VISIBLE"];
             headings.extend(has_capacity.then_some("CAPACITY"));
             let mut table = Table::new(&headings);
             for exporter in &self.exporters {
-                let capacity = exporter.capacity_per_second.map(|it| it.0.to_string()).unwrap_or_default();
+                let capacity = exporter
+                    .capacity_per_second
+                    .map(|it| it.0.to_string())
+                    .unwrap_or_default();
                 let cells = [
                     exporter.cluster.clone(),
-                    exporter.scope.as_ref().map_or_else(|| "all".to_owned(), |scope| scope.join(",")),
+                    exporter
+                        .scope
+                        .as_ref()
+                        .map_or_else(|| "all".to_owned(), |scope| scope.join(",")),
                     format!("{}/{}", exporter.ready, exporter.total),
                     format_age(exporter.age_millis),
                     if exporter.visible { "yes" } else { "no" }.to_owned(),
@@ -57,14 +68,23 @@ impl Report for Explanation {
             if let Some(problem) = port.problem
                 && port.order.is_empty()
             {
-                text.push_str(&format!("\nPort {} is not reachable: {problem}\n", port.port));
+                text.push_str(&format!(
+                    "\nPort {} is not reachable: {problem}\n",
+                    port.port
+                ));
                 continue;
             }
-            let mut table = Table::new(&["TRAFFIC", "TIER", "CLUSTER", "RTT", "REASON", "GATEWAYS"]);
+            let mut table =
+                Table::new(&["TRAFFIC", "TIER", "CLUSTER", "RTT", "REASON", "GATEWAYS"]);
             for route in &port.order {
-                let gateways =
-                    if route.cluster == *from { "direct".to_owned() } else { route.gateways.join(",") };
-                let round_trip = route.round_trip_micros.map(|micros| RoundTrip::from(micros).to_string());
+                let gateways = if route.cluster == *from {
+                    "direct".to_owned()
+                } else {
+                    route.gateways.join(",")
+                };
+                let round_trip = route
+                    .round_trip_micros
+                    .map(|micros| RoundTrip::from(micros).to_string());
                 table.row([
                     format_share(route.share),
                     route.tier.to_string(),
@@ -75,10 +95,15 @@ impl Report for Explanation {
                 ]);
             }
             let policy = port.policy.as_ref();
-            let policy =
-                policy.map_or_else(|| "default policy".to_owned(), |scope| format!("policy {scope}"));
+            let policy = policy.map_or_else(
+                || "default policy".to_owned(),
+                |scope| format!("policy {scope}"),
+            );
             let (port, protocol) = (&port.port, &port.application_protocol);
-            text.push_str(&format!("\nRouting of port {port}, {protocol} ({policy}):\n{}", table.to_text()));
+            text.push_str(&format!(
+                "\nRouting of port {port}, {protocol} ({policy}):\n{}",
+                table.to_text()
+            ));
         }
         text.push_str(&paths::to_text(from, &self.ports));
         text

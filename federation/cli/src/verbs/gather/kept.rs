@@ -14,7 +14,8 @@ pub(super) const CUSTOM_SPEC: &str = "\
     tcp timeout timeouts tls to tracing trafficPolicy trustDomains type uri";
 
 /// Fields of a custom resource with values of headers, parameters or claims. Only the `name` or `key` of their entries stays.
-pub(super) const ENTRY_LISTS: &str = "headers queryParams requestHeaderModifier responseHeaderModifier when";
+pub(super) const ENTRY_LISTS: &str =
+    "headers queryParams requestHeaderModifier responseHeaderModifier when";
 
 /// Fields of built-in kinds, and the metadata and status of all kinds. A text stays only if the list has each field on its path.
 /// `args`, `command`, the `value` of a variable and the `httpHeaders` of a probe are not among them.
@@ -61,7 +62,9 @@ pub(super) const MESSAGES: &str =
     "error last_error message problem problems reason server_unknown silent text why";
 
 /// The beginnings of the lines of a metrics page.
-pub(super) const METRICS: [&str; 6] = ["# EOF", "# HELP ", "# TYPE ", "# UNIT ", "isthmus_", "istio_"];
+pub(super) const METRICS: [&str; 6] = [
+    "# EOF", "# HELP ", "# TYPE ", "# UNIT ", "isthmus_", "istio_",
+];
 
 /// The endings of the keys of a ConfigMap whose [`SETTINGS`] stay: the configuration files of the components and of CoreDNS.
 pub(super) const CONFIGURATION_FILES: &str = ".override .server .toml Corefile";

@@ -39,7 +39,8 @@ pub(super) fn objects(mut objects: Vec<Value>) -> String {
         }
         // The API groups of Kubernetes itself have no dot, except for some that end in `.k8s.io`.
         let group = object.text("/apiVersion");
-        let is_custom = group.contains('.') && (!group.contains(".k8s.io") || group.starts_with("gateway."));
+        let is_custom =
+            group.contains('.') && (!group.contains(".k8s.io") || group.starts_with("gateway."));
         redact(object, Keep::Resource { is_custom });
     }
     format!("{:#}\n", Value::from(objects))
@@ -47,7 +48,13 @@ pub(super) fn objects(mut objects: Vec<Value>) -> String {
 
 /// Redacts a status page or a report of the CLI.
 pub(super) fn page(mut page: Value) -> String {
-    redact(&mut page, Keep::Page { is_listed: false, is_message: false });
+    redact(
+        &mut page,
+        Keep::Page {
+            is_listed: false,
+            is_message: false,
+        },
+    );
     format!("{page:#}\n")
 }
 
@@ -57,7 +64,9 @@ fn redact(value: &mut Value, keep: Keep) {
         Value::Array(items) => items.iter_mut().for_each(|item| redact(item, keep)),
         Value::Object(fields) => {
             // In a map of headers, `name` is the name of a header, and its text is a value.
-            let is_entry = ["value", "values", "notValues"].iter().any(|key| fields.contains_key(*key));
+            let is_entry = ["value", "values", "notValues"]
+                .iter()
+                .any(|key| fields.contains_key(*key));
             for (key, field) in fields {
                 let keep = match (keep, key.as_str()) {
                     (Keep::EntryNames, "name" | "key") if is_entry => Keep::All,
@@ -79,10 +88,16 @@ fn redact(value: &mut Value, keep: Keep) {
 impl Keep {
     fn text(self, text: &str) -> String {
         match self {
-            Self::Message | Self::Page { is_message: true, .. } => text::message(text),
-            Self::All | Self::Object | Self::CustomSpec | Self::Page { is_listed: true, .. } => {
-                text::without_credentials(text)
-            }
+            Self::Message
+            | Self::Page {
+                is_message: true, ..
+            } => text::message(text),
+            Self::All
+            | Self::Object
+            | Self::CustomSpec
+            | Self::Page {
+                is_listed: true, ..
+            } => text::without_credentials(text),
             Self::ConfigurationFile => text::configuration(text),
             _ => REDACTED.to_owned(),
         }
@@ -101,16 +116,25 @@ impl Keep {
             Self::CustomSpec if has(kept::MAPS, name) => Self::All,
             Self::CustomSpec if has(kept::ENTRY_LISTS, name) => Self::EntryNames,
             Self::CustomSpec if has(kept::CUSTOM_SPEC, name) => self,
-            Self::Annotations if kept::ANNOTATIONS.split(' ').any(|start| name.starts_with(start)) => {
+            Self::Annotations
+                if kept::ANNOTATIONS
+                    .split(' ')
+                    .any(|start| name.starts_with(start)) =>
+            {
                 Self::All
             }
-            Self::ConfigMapData if kept::CONFIGURATION_FILES.split(' ').any(|end| name.ends_with(end)) => {
+            Self::ConfigMapData
+                if kept::CONFIGURATION_FILES
+                    .split(' ')
+                    .any(|end| name.ends_with(end)) =>
+            {
                 Self::ConfigurationFile
             }
             Self::Page { .. } if has(kept::PAGE_MAPS, name) => Self::All,
-            Self::Page { .. } => {
-                Self::Page { is_listed: has(kept::PAGE, name), is_message: has(kept::MESSAGES, name) }
-            }
+            Self::Page { .. } => Self::Page {
+                is_listed: has(kept::PAGE, name),
+                is_message: has(kept::MESSAGES, name),
+            },
             Self::All => self,
             // The lists of a header modifier of the Gateway API.
             Self::EntryNames if matches!(name, "add" | "set") => self,

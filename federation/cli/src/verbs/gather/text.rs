@@ -23,7 +23,10 @@ static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         r#"(https?://[^\s"?]+\?)[^\s"]+"#,
         r#"(?i)((?:password|passwd|secret|token|api[_-]?key|credentials?)\\?"?(?:=|\s*=\s*|:)\\?"?)[^\s"\\,&]+"#,
     ];
-    patterns.iter().filter_map(|pattern| Regex::new(pattern).ok()).collect()
+    patterns
+        .iter()
+        .filter_map(|pattern| Regex::new(pattern).ok())
+        .collect()
 });
 
 /// Text in quotes, and all text from a brace or a line break on, where Envoy prints the configuration that it rejects.
@@ -33,14 +36,22 @@ static QUOTED: LazyLock<Option<Regex>> =
 /// Removes what looks like a credential.
 pub(super) fn without_credentials(text: &str) -> String {
     PATTERNS.iter().fold(text.to_owned(), |text, pattern| {
-        pattern.replace_all(&text, format!("${{1}}{REDACTED}")).into_owned()
+        pattern
+            .replace_all(&text, format!("${{1}}{REDACTED}"))
+            .into_owned()
     })
 }
 
 /// An error message can quote any value of a resource.
 pub(super) fn message(text: &str) -> String {
     let text = without_credentials(text);
-    QUOTED.as_ref().map_or_else(|| REDACTED.into(), |quoted| quoted.replace_all(&text, REDACTED)).into_owned()
+    QUOTED
+        .as_ref()
+        .map_or_else(
+            || REDACTED.into(),
+            |quoted| quoted.replace_all(&text, REDACTED),
+        )
+        .into_owned()
 }
 
 /// The fields of a line in JSON are messages.
@@ -67,7 +78,9 @@ pub(super) fn log(text: &str) -> String {
 pub(super) fn metrics(text: &str) -> String {
     let lines = text.split_inclusive('\n');
     without_credentials(
-        &lines.filter(|line| kept::METRICS.iter().any(|start| line.starts_with(start))).collect::<String>(),
+        &lines
+            .filter(|line| kept::METRICS.iter().any(|start| line.starts_with(start)))
+            .collect::<String>(),
     )
 }
 
@@ -75,15 +88,25 @@ pub(super) fn metrics(text: &str) -> String {
 pub(super) fn configuration(text: &str) -> String {
     let line = |line: &str| {
         let mut words = line.split_whitespace().filter(|word| *word != "=");
-        let Some(first) = words.next() else { return "\n".to_owned() };
-        let is_plain = |word: &str| matches!(word, "{" | "true" | "false") || word.parse::<u32>().is_ok();
+        let Some(first) = words.next() else {
+            return "\n".to_owned();
+        };
+        let is_plain =
+            |word: &str| matches!(word, "{" | "true" | "false") || word.parse::<u32>().is_ok();
         if kept::has(kept::SETTINGS, first) || words.all(is_plain) {
             return format!("{line}\n");
         }
-        format!("{}{first} {REDACTED}\n", line.strip_suffix(line.trim_start()).unwrap_or_default())
+        format!(
+            "{}{first} {REDACTED}\n",
+            line.strip_suffix(line.trim_start()).unwrap_or_default()
+        )
     };
     let is_comment = |line: &&str| line.trim_start().starts_with('#');
-    without_credentials(text).lines().filter(|line| !is_comment(line)).map(line).collect()
+    without_credentials(text)
+        .lines()
+        .filter(|line| !is_comment(line))
+        .map(line)
+        .collect()
 }
 
 #[cfg(test)]
@@ -108,20 +131,33 @@ mod tests {
         ] {
             assert!(!log(line).contains("PLANTED"), "{}", log(line));
         }
-        let harmless = "cannot read the token: spiffe://east.lab/ns/a/sa/b, token_file = \"/etc/token\"";
+        let harmless =
+            "cannot read the token: spiffe://east.lab/ns/a/sa/b, token_file = \"/etc/token\"";
         assert_eq!(log(harmless), harmless);
     }
 
     #[test]
     fn messages_lose_what_they_quote() {
         for (text, expected) in [
-            (r#"the pod's header "PLANTED \" PLANTED" is invalid"#, "the pod's header REDACTED is invalid"),
-            ("unknown variant `PLANTED` near 'PLANTED'", "unknown variant REDACTED near REDACTED"),
-            ("rejected: filter { inline_code: PLANTED }", "rejected: filter REDACTED"),
+            (
+                r#"the pod's header "PLANTED \" PLANTED" is invalid"#,
+                "the pod's header REDACTED is invalid",
+            ),
+            (
+                "unknown variant `PLANTED` near 'PLANTED'",
+                "unknown variant REDACTED near REDACTED",
+            ),
+            (
+                "rejected: filter { inline_code: PLANTED }",
+                "rejected: filter REDACTED",
+            ),
             ("cut off at \"PLANTED", "cut off at REDACTED"),
         ] {
             assert_eq!(message(text), expected);
-            assert!(!log(&serde_json::json!({"fields": {"error": text}}).to_string()).contains("PLANTED"));
+            assert!(
+                !log(&serde_json::json!({"fields": {"error": text}}).to_string())
+                    .contains("PLANTED")
+            );
         }
     }
 

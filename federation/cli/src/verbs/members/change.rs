@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use federation_api::federation::{
-    AddMemberRequest, MembersChanged, PromoteMemberRequest, RemoveMemberRequest, TransferLeadershipRequest,
+    AddMemberRequest, MembersChanged, PromoteMemberRequest, RemoveMemberRequest,
+    TransferLeadershipRequest,
 };
 use serde::Serialize;
 use tokio::time::Instant;
@@ -40,30 +41,66 @@ pub async fn change(client: &Client, command: MembersCommand) -> Result<Change, 
         leader: answer.leader_id,
     };
     match command {
-        MembersCommand::List => Err(Failure::new(Kind::Usage, "list does not change the servers")),
-        MembersCommand::Add { id, api, raft, wait, promote, timeout } => {
-            let request = AddMemberRequest { id, api_address: api, raft_address: raft };
+        MembersCommand::List => Err(Failure::new(
+            Kind::Usage,
+            "list does not change the servers",
+        )),
+        MembersCommand::Add {
+            id,
+            api,
+            raft,
+            wait,
+            promote,
+            timeout,
+        } => {
+            let request = AddMemberRequest {
+                id,
+                api_address: api,
+                raft_address: raft,
+            };
             let added = client.call(client.admin.add_member(&request)).await?;
             if !wait && !promote {
                 return Ok(done("added", id, added));
             }
-            note(format_args!("server {id} added as a learner; waiting for it to catch up"));
+            note(format_args!(
+                "server {id} added as a learner; waiting for it to catch up"
+            ));
             let deadline = Instant::now() + Duration::from_secs(timeout);
-            let request = PromoteMemberRequest { id, only_check: !promote };
+            let request = PromoteMemberRequest {
+                id,
+                only_check: !promote,
+            };
             let answer = promote_with_retry(client, request, deadline).await?;
-            Ok(if promote { done("promoted", id, answer) } else { done("added", id, added) })
+            Ok(if promote {
+                done("promoted", id, answer)
+            } else {
+                done("added", id, added)
+            })
         }
         MembersCommand::Promote { id } => {
-            let request = PromoteMemberRequest { id, only_check: false };
-            Ok(done("promoted", id, client.call(client.admin.promote_member(&request)).await?))
+            let request = PromoteMemberRequest {
+                id,
+                only_check: false,
+            };
+            Ok(done(
+                "promoted",
+                id,
+                client.call(client.admin.promote_member(&request)).await?,
+            ))
         }
         MembersCommand::Remove { id } => {
             let request = RemoveMemberRequest { id };
-            Ok(done("removed", id, client.call(client.admin.remove_member(&request)).await?))
+            Ok(done(
+                "removed",
+                id,
+                client.call(client.admin.remove_member(&request)).await?,
+            ))
         }
         MembersCommand::TransferLeadership { to } => {
             let request = TransferLeadershipRequest { to };
-            let answer = client.call(client.admin.transfer_leadership(&request)).await?;
+            let answer = client
+                .call(client.admin.transfer_leadership(&request))
+                .await?;
             Ok(done("leads", answer.leader_id, answer))
         }
     }
@@ -80,7 +117,9 @@ async fn promote_with_retry(
             Ok(answer) => return Ok(answer),
             Err(failure) => failure,
         };
-        let retryable = failure.reason().is_some_and(|reason| RETRYABLE.contains(&reason));
+        let retryable = failure
+            .reason()
+            .is_some_and(|reason| RETRYABLE.contains(&reason));
         if !retryable || Instant::now() >= deadline {
             return Err(failure);
         }

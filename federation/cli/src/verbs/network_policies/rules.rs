@@ -16,8 +16,13 @@ const CONTROL_PORT: u16 = 15_012;
 /// Where the local east-west gateways forward the connections of proxies: to reverse sessions, and through an HTTP proxy.
 const INTERNAL_PORT: u16 = 15_444;
 /// The labels of a namespace that put its pods into the mesh.
-const MESH_LABELS: [&str; 5] =
-    ["isthmus.dev/inject", MODE_LABEL, "istio-injection", "istio.io/rev", "istio.io/dataplane-mode"];
+const MESH_LABELS: [&str; 5] = [
+    "isthmus.dev/inject",
+    MODE_LABEL,
+    "istio-injection",
+    "istio.io/rev",
+    "istio.io/dataplane-mode",
+];
 
 /// What the policies of a namespace depend on.
 pub(super) struct Needs<'a> {
@@ -37,60 +42,79 @@ pub(super) struct Needs<'a> {
 
 /// Whether the namespace has, or will have, sidecars, ambient pods, waypoints or ingress gateways.
 pub(super) fn has_proxies(namespace: &Value, objects: &[Value]) -> bool {
-    let has_label = |object: &Value, label: &str| object.at("/metadata/labels").get(label).is_some();
+    let has_label =
+        |object: &Value, label: &str| object.at("/metadata/labels").get(label).is_some();
     let is_proxied = |pod: &Value| {
         has_label(pod, SIDECAR_LABEL)
             || has_label(pod, GATEWAY_LABEL)
             || pod.condition(CONDITION, "True").is_some()
     };
-    MESH_LABELS.iter().any(|label| has_label(namespace, label)) || of_kind(objects, "Pod").any(is_proxied)
+    MESH_LABELS.iter().any(|label| has_label(namespace, label))
+        || of_kind(objects, "Pod").any(is_proxied)
 }
 
 impl Needs<'_> {
     pub(super) fn policies(&self) -> Vec<Value> {
         // The DNS pods of OpenShift listen on 5353.
         let namespaces = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["kube-system", "openshift-dns"]});
-        let ports = [53, 5353]
-            .into_iter()
-            .flat_map(|port| ["UDP", "TCP"].map(|protocol| json!({"protocol": protocol, "port": port})));
+        let ports = [53, 5353].into_iter().flat_map(|port| {
+            ["UDP", "TCP"].map(|protocol| json!({"protocol": protocol, "port": port}))
+        });
         let dns = json!({"to": [{"namespaceSelector": {"matchExpressions": [namespaces]}}], "ports": Vec::from_iter(ports)});
-        let imports = json!({"to": [self.component("isthmus-gateway")], "ports": self.import_ports});
-        let mut policies = vec![self.egress("dns", vec![dns]), self.egress("imports", vec![imports])];
+        let imports =
+            json!({"to": [self.component("isthmus-gateway")], "ports": self.import_ports});
+        let mut policies = vec![
+            self.egress("dns", vec![dns]),
+            self.egress("imports", vec![imports]),
+        ];
         if let Some(clusters) = &self.remote_gateways {
             let agent = if self.has_host_agents {
                 json!({"ports": [tcp(CONTROL_PORT)]})
             } else {
                 json!({"to": [self.component("isthmus-agent")], "ports": [tcp(CONTROL_PORT)]})
             };
-            let local = json!({"to": [self.component("isthmus-gateway")], "ports": [tcp(INTERNAL_PORT)]});
-            let remote = clusters.iter().flat_map(|cluster| to_gateways(cluster, self.network));
-            policies.push(self.egress("proxies", [agent, local].into_iter().chain(remote).collect()));
+            let local =
+                json!({"to": [self.component("isthmus-gateway")], "ports": [tcp(INTERNAL_PORT)]});
+            let remote = clusters
+                .iter()
+                .flat_map(|cluster| to_gateways(cluster, self.network));
+            policies.push(self.egress(
+                "proxies",
+                [agent, local].into_iter().chain(remote).collect(),
+            ));
         }
         let is_exported = |service: &&Value| {
             of_kind(self.objects, "ServiceExport").any(|export| export.name() == service.name())
         };
         policies.extend(
-            of_kind(self.objects, "Service").filter(is_exported).filter_map(|service| self.export(service)),
+            of_kind(self.objects, "Service")
+                .filter(is_exported)
+                .filter_map(|service| self.export(service)),
         );
         policies
     }
 
     /// `None` for a Service without a selector or ports. A rule without them would apply to all pods or ports.
     fn export(&self, service: &Value) -> Option<Value> {
-        let selector = service.at("/spec/selector").as_object().filter(|labels| !labels.is_empty())?;
+        let selector = service
+            .at("/spec/selector")
+            .as_object()
+            .filter(|labels| !labels.is_empty())?;
         let target = |port: &Value| json!({"protocol": port.at("/protocol"), "port": port.at("/targetPort")});
         let ports: Vec<Value> = service.list("/spec/ports").iter().map(target).collect();
         if ports.is_empty() {
             return None;
         }
         let rule = json!({"from": [self.component("isthmus-gateway")], "ports": ports});
-        let spec =
-            json!({"podSelector": {"matchLabels": selector}, "policyTypes": ["Ingress"], "ingress": [rule]});
+        let spec = json!({"podSelector": {"matchLabels": selector}, "policyTypes": ["Ingress"], "ingress": [rule]});
         Some(self.policy(&format!("export-{}", service.name()), spec))
     }
 
     fn egress(&self, name: &str, rules: Vec<Value>) -> Value {
-        self.policy(name, json!({"podSelector": {}, "policyTypes": ["Egress"], "egress": Value::from(rules)}))
+        self.policy(
+            name,
+            json!({"podSelector": {}, "policyTypes": ["Egress"], "egress": Value::from(rules)}),
+        )
     }
 
     fn policy(&self, name: &str, spec: Value) -> Value {
@@ -108,9 +132,20 @@ impl Needs<'_> {
 
 /// The addresses behind a host name change, so its rule has only the port. Private addresses mean other hosts in another `network`.
 fn to_gateways(cluster: &Cluster, network: &str) -> Vec<Value> {
-    let named = cluster.named_gateways.iter().map(|gateway| json!({"ports": [tcp(gateway.port.into())]}));
-    let private = if cluster.network.as_str() == network { cluster.private_gateways() } else { &[] };
-    let addresses = cluster.gateways.iter().chain(private).map(|gateway| gateway.address);
+    let named = cluster
+        .named_gateways
+        .iter()
+        .map(|gateway| json!({"ports": [tcp(gateway.port.into())]}));
+    let private = if cluster.network.as_str() == network {
+        cluster.private_gateways()
+    } else {
+        &[]
+    };
+    let addresses = cluster
+        .gateways
+        .iter()
+        .chain(private)
+        .map(|gateway| gateway.address);
     let by_address = addresses.map(|address| json!({"to": [{"ipBlock": {"cidr": IpNet::from(address.ip()).to_string()}}], "ports": [tcp(address.port())]}));
     named.chain(by_address).collect()
 }
@@ -130,12 +165,22 @@ mod tests {
         let ports = json!([{"protocol": "TCP", "port": 80, "targetPort": "http"}]);
         let object = |kind: &str, name: &str, spec: Value| json!({"kind": kind, "metadata": {"name": name}, "spec": spec});
         let mut objects = vec![
-            object("Service", "web", json!({"selector": {"app": "web"}, "ports": ports})),
-            object("Service", "private", json!({"selector": {"app": "private"}, "ports": ports})),
+            object(
+                "Service",
+                "web",
+                json!({"selector": {"app": "web"}, "ports": ports}),
+            ),
+            object(
+                "Service",
+                "private",
+                json!({"selector": {"app": "private"}, "ports": ports}),
+            ),
             object("Service", "manual", json!({"ports": ports})),
             object("Service", "portless", json!({"selector": {"app": "web"}})),
         ];
-        objects.extend(["web", "manual", "portless"].map(|name| object("ServiceExport", name, json!({}))));
+        objects.extend(
+            ["web", "manual", "portless"].map(|name| object("ServiceExport", name, json!({}))),
+        );
         let needs = Needs {
             namespace: "shop",
             system: "mesh",
@@ -150,20 +195,34 @@ mod tests {
             Vec::from_iter(policies.iter().map(Fields::name)),
             ["isthmus-dns", "isthmus-imports", "isthmus-export-web"]
         );
-        assert_eq!(policies[2].at("/spec/ingress/0/ports"), &json!([{"protocol": "TCP", "port": "http"}]));
+        assert_eq!(
+            policies[2].at("/spec/ingress/0/ports"),
+            &json!([{"protocol": "TCP", "port": "http"}])
+        );
     }
 
     #[test]
     fn proxies_reach_the_internal_port_relays_and_the_private_gateways_of_their_network() {
         let behind_nat = |network, address| {
-            let mut cluster =
-                Cluster { network: testing::parse(network), ..testing::behind_nat("a", &["south"]) };
-            cluster.connectivity.get_or_insert_default().private_gateways = vec![testing::gateway(address)];
+            let mut cluster = Cluster {
+                network: testing::parse(network),
+                ..testing::behind_nat("a", &["south"])
+            };
+            cluster
+                .connectivity
+                .get_or_insert_default()
+                .private_gateways = vec![testing::gateway(address)];
             cluster
         };
-        let relay = Cluster { gateways: vec![testing::gateway("192.0.2.3:443")], ..testing::relay("south") };
-        let clusters =
-            vec![relay, behind_nat("east", "10.0.0.5:15443"), behind_nat("west", "10.0.0.6:15443")];
+        let relay = Cluster {
+            gateways: vec![testing::gateway("192.0.2.3:443")],
+            ..testing::relay("south")
+        };
+        let clusters = vec![
+            relay,
+            behind_nat("east", "10.0.0.5:15443"),
+            behind_nat("west", "10.0.0.6:15443"),
+        ];
         let needs = Needs {
             namespace: "shop",
             system: "mesh",
@@ -175,11 +234,25 @@ mod tests {
         };
         let describe = |rule: &Value| {
             let pods = rule.text("/to/0/podSelector/matchLabels/app.kubernetes.io~1name");
-            format!("{pods}{} {}", rule.text("/to/0/ipBlock/cidr"), rule.number("/ports/0/port"))
+            format!(
+                "{pods}{} {}",
+                rule.text("/to/0/ipBlock/cidr"),
+                rule.number("/ports/0/port")
+            )
         };
         assert_eq!(
-            Vec::from_iter(needs.policies()[2].list("/spec/egress").iter().map(describe)),
-            ["isthmus-agent 15012", "isthmus-gateway 15444", "192.0.2.3/32 443", "10.0.0.5/32 15443"]
+            Vec::from_iter(
+                needs.policies()[2]
+                    .list("/spec/egress")
+                    .iter()
+                    .map(describe)
+            ),
+            [
+                "isthmus-agent 15012",
+                "isthmus-gateway 15444",
+                "192.0.2.3/32 443",
+                "10.0.0.5/32 15443"
+            ]
         );
     }
 

@@ -57,17 +57,26 @@ pub struct PhaseSummary {
 impl CheckLog {
     /// Creates an empty log.
     pub fn new(limits: Limits) -> Self {
-        Self { limits, checks: Vec::new(), abort_reason: None }
+        Self {
+            limits,
+            checks: Vec::new(),
+            abort_reason: None,
+        }
     }
 
     /// Records a check and compares the results with the limits. The first reason to abort is kept.
     pub fn record(&mut self, phase: &'static str, success: bool, duration: Duration) {
         self.checks.push((phase, success, duration));
-        let failed = self.checks.iter().filter(|(_, success, _)| !success).count();
+        let failed = self
+            .checks
+            .iter()
+            .filter(|(_, success, _)| !success)
+            .count();
         let failed = u32::try_from(failed).unwrap_or(u32::MAX);
         let durations = self.sorted_durations(phase);
-        let too_slow =
-            |limit: &Duration| durations.len() >= MIN_SAMPLES && percentile(&durations, 95) > *limit;
+        let too_slow = |limit: &Duration| {
+            durations.len() >= MIN_SAMPLES && percentile(&durations, 95) > *limit
+        };
         let reason = if failed > self.limits.failures {
             Some(AbortReason::Failed(failed))
         } else {
@@ -92,9 +101,14 @@ impl CheckLog {
         names.dedup();
         let summarize = |name| {
             let durations = self.sorted_durations(name);
-            let failed = self.checks.iter().filter(|(phase, success, _)| *phase == name && !success).count();
-            let millis =
-                |percent| u64::try_from(percentile(&durations, percent).as_millis()).unwrap_or(u64::MAX);
+            let failed = self
+                .checks
+                .iter()
+                .filter(|(phase, success, _)| *phase == name && !success)
+                .count();
+            let millis = |percent| {
+                u64::try_from(percentile(&durations, percent).as_millis()).unwrap_or(u64::MAX)
+            };
             PhaseSummary {
                 name,
                 checks: durations.len(),
@@ -129,19 +143,34 @@ mod tests {
 
     #[test]
     fn too_many_failed_checks_abort_a_rehearsal() {
-        let mut log = CheckLog::new(Limits { failures: 1, slowest: None });
-        let checks = [(true, None), (false, None), (true, None), (false, Some(AbortReason::Failed(2)))];
+        let mut log = CheckLog::new(Limits {
+            failures: 1,
+            slowest: None,
+        });
+        let checks = [
+            (true, None),
+            (false, None),
+            (true, None),
+            (false, Some(AbortReason::Failed(2))),
+        ];
         for (success, expected) in checks {
             log.record("without", success, ms(5));
             assert_eq!(log.abort_reason(), expected);
         }
         log.abort(AbortReason::Interrupted);
-        assert_eq!(log.abort_reason(), Some(AbortReason::Failed(2)), "the first reason is kept");
+        assert_eq!(
+            log.abort_reason(),
+            Some(AbortReason::Failed(2)),
+            "the first reason is kept"
+        );
     }
 
     #[test]
     fn slow_95th_percentile_aborts_a_rehearsal() {
-        let mut log = CheckLog::new(Limits { failures: 0, slowest: Some(ms(100)) });
+        let mut log = CheckLog::new(Limits {
+            failures: 0,
+            slowest: Some(ms(100)),
+        });
         (0..30).for_each(|_| log.record("before", true, ms(5)));
         (0..18).for_each(|_| log.record("without", true, ms(5)));
         log.record("without", true, ms(900));
@@ -151,7 +180,10 @@ mod tests {
         assert_eq!(log.abort_reason(), Some(AbortReason::Slow(ms(100))));
         let phases = log.phases();
         assert_eq!(
-            phases.iter().map(|phase| (phase.name, phase.checks)).collect::<Vec<_>>(),
+            phases
+                .iter()
+                .map(|phase| (phase.name, phase.checks))
+                .collect::<Vec<_>>(),
             [("before", 30), ("without", 21)]
         );
         assert_eq!((phases[1].p50_millis, phases[1].p95_millis), (5, 900));

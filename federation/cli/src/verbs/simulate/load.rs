@@ -77,20 +77,29 @@ impl Load {
         let measured = |route: &Route<'_>| before.demand_of(route.service, &route.from);
         let served = || routes.iter().filter(|route| !route.before.is_empty());
         let is_measured = served().any(|route| measured(route) > Rate::ZERO);
-        let demand = |route: &Route<'_>| if is_measured { measured(route) } else { Rate::per_second(1) };
+        let demand = |route: &Route<'_>| {
+            if is_measured {
+                measured(route)
+            } else {
+                Rate::per_second(1)
+            }
+        };
         let total: Rate = served().map(demand).sum();
         let mut calls = BTreeMap::<&ClusterId, [Rate; 2]>::new();
         for route in routes {
             for (index, exporters) in [&route.before, &route.after].into_iter().enumerate() {
                 for exporter in exporters {
                     if let Some(sum) = calls.entry(&exporter.cluster).or_default().get_mut(index) {
-                        *sum = [*sum, demand(route).scale(exporter.share, TOTAL_SHARE)].into_iter().sum();
+                        *sum = [*sum, demand(route).scale(exporter.share, TOTAL_SHARE)]
+                            .into_iter()
+                            .sum();
                     }
                 }
             }
         }
         let share = |calls: Rate| {
-            u32::try_from(calls.millis() * u64::from(TOTAL_SHARE) / total.millis().max(1)).unwrap_or(u32::MAX)
+            u32::try_from(calls.millis() * u64::from(TOTAL_SHARE) / total.millis().max(1))
+                .unwrap_or(u32::MAX)
         };
         let change = |(cluster, calls): (&ClusterId, [Rate; 2])| {
             let [before, after] = calls.map(share);
@@ -100,15 +109,22 @@ impl Load {
                 cluster: cluster.to_string(),
                 before,
                 after,
-                overloaded: u64::from(after) * 100 > u64::from(before) * u64::from(MAX_LOAD_PERCENT),
+                overloaded: u64::from(after) * 100
+                    > u64::from(before) * u64::from(MAX_LOAD_PERCENT),
                 calls_per_second_before,
                 calls_per_second_after,
             }
         };
         let services = if is_measured { services } else { &[] };
-        let capacity =
-            services.iter().flat_map(|service| CapacityChange::all(before, after, service)).collect();
-        Self { is_measured, clusters: calls.into_iter().map(change).collect(), capacity }
+        let capacity = services
+            .iter()
+            .flat_map(|service| CapacityChange::all(before, after, service))
+            .collect();
+        Self {
+            is_measured,
+            clusters: calls.into_iter().map(change).collect(),
+            capacity,
+        }
     }
 
     pub(super) fn to_text(&self) -> String {
@@ -119,7 +135,11 @@ impl Load {
         let mut table = Table::new(&["CLUSTER", "CURRENT LOAD", "SIMULATED LOAD"]);
         for load in &self.clusters {
             let before = cell(load.before, load.calls_per_second_before);
-            table.row([load.cluster.clone(), before, cell(load.after, load.calls_per_second_after)]);
+            table.row([
+                load.cluster.clone(),
+                before,
+                cell(load.after, load.calls_per_second_after),
+            ]);
         }
         let basis = if self.is_measured {
             "from the measured traffic"
@@ -146,16 +166,31 @@ impl Load {
             return String::new();
         }
         let cell = |percent: Option<u32>, calls: PerSecond, capacity: PerSecond| {
-            percent.map(|percent| format!("{percent} % ({} of {})", calls.0, capacity.0)).unwrap_or_default()
+            percent
+                .map(|percent| format!("{percent} % ({} of {})", calls.0, capacity.0))
+                .unwrap_or_default()
         };
         let mut table = Table::new(&["SERVICE", "CLUSTER", "CURRENT USE", "SIMULATED USE"]);
         let mut warnings = String::new();
         for it in &self.capacity {
-            let CapacityChange { service, cluster, .. } = it;
-            let before = cell(it.percent_before, it.calls_per_second_before, it.capacity_per_second_before);
-            let after = cell(it.percent_after, it.calls_per_second_after, it.capacity_per_second_after);
+            let CapacityChange {
+                service, cluster, ..
+            } = it;
+            let before = cell(
+                it.percent_before,
+                it.calls_per_second_before,
+                it.capacity_per_second_before,
+            );
+            let after = cell(
+                it.percent_after,
+                it.calls_per_second_after,
+                it.capacity_per_second_after,
+            );
             table.row([service.clone(), cluster.clone(), before, after]);
-            if let Some(percent) = it.percent_after.filter(|percent| *percent > Utilization::FULL.percent()) {
+            if let Some(percent) = it
+                .percent_after
+                .filter(|percent| *percent > Utilization::FULL.percent())
+            {
                 warnings.push_str(&format!(
                     "Warning: {cluster} would get {percent} % of its capacity for {service}\n"
                 ));
@@ -185,6 +220,11 @@ impl CapacityChange {
                 percent_after: after.utilization().map(Utilization::percent),
             })
         };
-        before.load(service).exporters.into_iter().filter_map(change).collect()
+        before
+            .load(service)
+            .exporters
+            .into_iter()
+            .filter_map(change)
+            .collect()
     }
 }

@@ -55,8 +55,12 @@ impl<'a> Route<'a> {
     /// The routes of all client clusters to `service`.
     pub(super) fn all(before: &Routing, after: &Routing, service: &'a ServiceId) -> Vec<Self> {
         let mut after = after.routes(service);
-        let route =
-            |(from, before)| Self { service, after: after.remove(&from).unwrap_or_default(), from, before };
+        let route = |(from, before)| Self {
+            service,
+            after: after.remove(&from).unwrap_or_default(),
+            from,
+            before,
+        };
         before.routes(service).into_iter().map(route).collect()
     }
 
@@ -64,21 +68,37 @@ impl<'a> Route<'a> {
     pub(super) fn change(&self, catalog: &CatalogView) -> Option<RouteChange> {
         let exporters = [&self.before, &self.after];
         let [paths_before, paths_after] = exporters.map(|all| paths(catalog, &self.from, all));
-        let [before, after]: [Shares; 2] =
-            exporters.map(|all| all.iter().map(|it| (it.cluster.to_string(), it.share)).collect());
-        let same_paths = paths_before.values().map(|it| &it.path).eq(paths_after.values().map(|it| &it.path));
+        let [before, after]: [Shares; 2] = exporters.map(|all| {
+            all.iter()
+                .map(|it| (it.cluster.to_string(), it.share))
+                .collect()
+        });
+        let same_paths = paths_before
+            .values()
+            .map(|it| &it.path)
+            .eq(paths_after.values().map(|it| &it.path));
         if before == after && same_paths {
             return None;
         }
         let (service, from) = (self.service.to_string(), self.from.to_string());
-        Some(RouteChange { service, from, before, after, paths_before, paths_after })
+        Some(RouteChange {
+            service,
+            from,
+            before,
+            after,
+            paths_before,
+            paths_after,
+        })
     }
 }
 
 fn paths(catalog: &CatalogView, from: &ClusterId, exporters: &[RankedExporter]) -> Paths {
     let path = |exporter: &RankedExporter| {
         let to = &exporter.cluster;
-        let directions = [catalog.bytes_per_second(from, to), catalog.bytes_per_second(to, from)];
+        let directions = [
+            catalog.bytes_per_second(from, to),
+            catalog.bytes_per_second(to, from),
+        ];
         let path = ActivePath {
             path: exporter.paths.first()?.to_string(),
             round_trip_micros: exporter.round_trip.map(RoundTrip::micros),
@@ -94,11 +114,17 @@ fn format_shares(shares: &Shares, paths: &Paths) -> String {
         return "no healthy endpoints".to_owned();
     }
     let part = |(cluster, share): (&String, &u32)| {
-        let path = paths.get(cluster).map(|active| match active.round_trip_micros {
-            None => format!(" ({})", active.path),
-            Some(micros) => format!(" ({}, {})", active.path, RoundTrip::from(micros)),
-        });
-        format!("{cluster} {}{}", format_share(*share), path.unwrap_or_default())
+        let path = paths
+            .get(cluster)
+            .map(|active| match active.round_trip_micros {
+                None => format!(" ({})", active.path),
+                Some(micros) => format!(" ({}, {})", active.path, RoundTrip::from(micros)),
+            });
+        format!(
+            "{cluster} {}{}",
+            format_share(*share),
+            path.unwrap_or_default()
+        )
     };
     shares.iter().map(part).collect::<Vec<_>>().join(", ")
 }
@@ -107,7 +133,10 @@ impl RouteChange {
     /// A line for each pair of clusters whose measured traffic would take another path.
     fn rerouted_traffic(&self) -> impl Iterator<Item = String> {
         self.paths_after.iter().filter_map(|(to, after)| {
-            let before = self.paths_before.get(to).filter(|before| before.path != after.path)?;
+            let before = self
+                .paths_before
+                .get(to)
+                .filter(|before| before.path != after.path)?;
             let (from, bytes) = (&self.from, format_bytes(before.bytes_per_second?));
             Some(format!(
                 "Path from {from} to {to}: {} instead of {}; both exchange {bytes}/s now\n",
@@ -128,6 +157,11 @@ pub(super) fn to_text(moves: &[RouteChange]) -> String {
         table.row([route.service.clone(), route.from.clone(), before, after]);
     }
     let mut text = table.to_text();
-    text.extend(moves.iter().flat_map(RouteChange::rerouted_traffic).collect::<BTreeSet<_>>());
+    text.extend(
+        moves
+            .iter()
+            .flat_map(RouteChange::rerouted_traffic)
+            .collect::<BTreeSet<_>>(),
+    );
     text
 }

@@ -49,15 +49,27 @@ impl From<Relationship> for FederatedDomain {
 impl FederatedDomain {
     /// Describes the trust domain in one line.
     pub(super) fn describe(&self) -> String {
-        let Self { trust_domain, endpoint, .. } = self;
+        let Self {
+            trust_domain,
+            endpoint,
+            ..
+        } = self;
         let authentication = self.endpoint_id.as_deref().unwrap_or("Web PKI");
         let fetched = match self.fetched_seconds_ago {
-            Some(seconds) => format!("bundle fetched {} ago", format_age(seconds.saturating_mul(1_000))),
+            Some(seconds) => format!(
+                "bundle fetched {} ago",
+                format_age(seconds.saturating_mul(1_000))
+            ),
             None => "bundle not fetched since the server started".to_owned(),
         };
-        let problem =
-            self.problem.as_ref().map(|problem| format!("; last error: {problem}")).unwrap_or_default();
-        format!("{trust_domain} from {endpoint} (authenticated by {authentication}): {fetched}{problem}")
+        let problem = self
+            .problem
+            .as_ref()
+            .map(|problem| format!("; last error: {problem}"))
+            .unwrap_or_default();
+        format!(
+            "{trust_domain} from {endpoint} (authenticated by {authentication}): {fetched}{problem}"
+        )
     }
 }
 
@@ -79,26 +91,38 @@ pub struct Options<'a> {
 /// # Errors
 /// When the first fetch fails. The trust domain is federated nevertheless, and the servers retry.
 pub async fn federate(client: &Client, options: &Options<'_>) -> Result<FederatedDomain, Failure> {
-    let bundle = options.bundle.map(|path| bundle::read_bundle(options.trust_domain, path)).transpose()?;
+    let bundle = options
+        .bundle
+        .map(|path| bundle::read_bundle(options.trust_domain, path))
+        .transpose()?;
     let request = FederateRequest {
         trust_domain: options.trust_domain.to_string(),
         endpoint_url: options.endpoint.to_string(),
-        endpoint_spiffe_id: options.endpoint_id.map(ToString::to_string).unwrap_or_default(),
+        endpoint_spiffe_id: options
+            .endpoint_id
+            .map(ToString::to_string)
+            .unwrap_or_default(),
         bundle: bundle.as_ref().map(Into::into),
     };
     client.call(client.admin.federate(&request)).await?;
     let deadline = Instant::now() + FIRST_FETCH_TIMEOUT;
     loop {
-        let domain =
-            list(client).await?.into_iter().find(|d| d.trust_domain == options.trust_domain.as_str());
+        let domain = list(client)
+            .await?
+            .into_iter()
+            .find(|d| d.trust_domain == options.trust_domain.as_str());
         match domain {
-            Some(FederatedDomain { problem: Some(problem), .. }) => {
+            Some(FederatedDomain {
+                problem: Some(problem),
+                ..
+            }) => {
                 let cause = format!(
                     "federated with {}, but its bundle cannot be fetched: {problem}",
                     options.trust_domain
                 );
-                return Err(Failure::new(Kind::Refused, cause)
-                    .hint("the servers retry every minute; check the result: isthmus trust status"));
+                return Err(Failure::new(Kind::Refused, cause).hint(
+                    "the servers retry every minute; check the result: isthmus trust status",
+                ));
             }
             Some(domain) if domain.fetched_seconds_ago.is_some() || Instant::now() > deadline => {
                 return Ok(domain);
@@ -124,10 +148,21 @@ pub struct Unfederated {
 }
 
 /// Stops federating with a trust domain.
-pub async fn unfederate(client: &Client, trust_domain: &TrustDomain) -> Result<Unfederated, Failure> {
-    let request = EndRelationshipRequest { trust_domain: trust_domain.to_string() };
-    let revision = client.call(client.admin.end_relationship(&request)).await?.revision;
-    Ok(Unfederated { trust_domain: request.trust_domain, revision })
+pub async fn unfederate(
+    client: &Client,
+    trust_domain: &TrustDomain,
+) -> Result<Unfederated, Failure> {
+    let request = EndRelationshipRequest {
+        trust_domain: trust_domain.to_string(),
+    };
+    let revision = client
+        .call(client.admin.end_relationship(&request))
+        .await?
+        .revision;
+    Ok(Unfederated {
+        trust_domain: request.trust_domain,
+        revision,
+    })
 }
 
 impl Report for FederatedDomain {

@@ -26,7 +26,10 @@ pub async fn revoke(
     trust_domain: Option<&TrustDomain>,
     lift: bool,
 ) -> Result<Revocation, Failure> {
-    let mut request = RevokeRequest { lift, ..RevokeRequest::default() };
+    let mut request = RevokeRequest {
+        lift,
+        ..RevokeRequest::default()
+    };
     match what {
         Revoked::Identity(id) => request.identity = id.to_string(),
         Revoked::Certificate(serial) => {
@@ -35,7 +38,9 @@ pub async fn revoke(
                     Kind::Usage,
                     "a serial number needs the trust domain whose CA issued the certificate",
                 )
-                .hint(format!("add it: isthmus trust revoke {serial} --trust-domain CLUSTER.CLUSTERSET"))
+                .hint(format!(
+                    "add it: isthmus trust revoke {serial} --trust-domain CLUSTER.CLUSTERSET"
+                ))
             })?;
             request.serial = serial.to_string();
             request.trust_domain = domain.to_string();
@@ -52,12 +57,20 @@ pub async fn revoke(
             ));
         }
     }
-    Ok(Revocation { what: what.to_string(), lifted: lift, revision })
+    Ok(Revocation {
+        what: what.to_string(),
+        lifted: lift,
+        revision,
+    })
 }
 
 /// Whether pods of an exported service show this identity to other clusters.
 fn is_used(view: &FederationView, id: &SpiffeId) -> bool {
-    let domain = |export: &Export| view.clusters.get(&export.cluster).map(|cluster| &cluster.trust_domain);
+    let domain = |export: &Export| {
+        view.clusters
+            .get(&export.cluster)
+            .map(|cluster| &cluster.trust_domain)
+    };
     view.exports.iter().any(|(service, exports)| {
         exports.values().any(|export| match &export.mtls {
             MtlsMode::Gateway => false,

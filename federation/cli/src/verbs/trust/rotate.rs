@@ -37,41 +37,69 @@ pub async fn rotate(
 ) -> Result<Outcome, Failure> {
     let before = signing_ca(client, cluster).await?;
     let without = without.iter().map(ToString::to_string).collect();
-    let request = RotateRequest { cluster: cluster.to_string(), without };
+    let request = RotateRequest {
+        cluster: cluster.to_string(),
+        without,
+    };
     let revision = client.call(client.admin.rotate(&request)).await?.revision;
-    let outcome = |done| Outcome { cluster: cluster.to_string(), done, revision };
+    let outcome = |done| Outcome {
+        cluster: cluster.to_string(),
+        done,
+        revision,
+    };
     if detach {
         return Ok(outcome("begun"));
     }
     wait_for_end(client, cluster).await?;
     if signing_ca(client, cluster).await? == before {
         let cause = format!("the CA rotation of cluster {cluster} was aborted");
-        return Err(Failure::new(Kind::Refused, cause).hint("find out who aborted it: isthmus audit"));
+        return Err(
+            Failure::new(Kind::Refused, cause).hint("find out who aborted it: isthmus audit")
+        );
     }
     Ok(outcome("over"))
 }
 
 /// The CA certificate that currently signs for a cluster.
-async fn signing_ca(client: &Client, cluster: &ClusterId) -> Result<Option<CaCertificate>, Failure> {
+async fn signing_ca(
+    client: &Client,
+    cluster: &ClusterId,
+) -> Result<Option<CaCertificate>, Failure> {
     let view = client.catalog(Some(cluster)).await?.view;
-    let domain = view.clusters.get(cluster).map(|cluster| &cluster.trust_domain);
+    let domain = view
+        .clusters
+        .get(cluster)
+        .map(|cluster| &cluster.trust_domain);
     let bundle = domain.and_then(|domain| view.bundles.get(domain));
     Ok(bundle.and_then(|bundle| bundle.authorities.first().cloned()))
 }
 
 /// Aborts a rotation and waits until the old CA is the only one again.
 pub async fn abort(client: &Client, cluster: &ClusterId) -> Result<Outcome, Failure> {
-    let request = AbortRotationRequest { cluster: cluster.to_string() };
-    let revision = client.call(client.admin.abort_rotation(&request)).await?.revision;
+    let request = AbortRotationRequest {
+        cluster: cluster.to_string(),
+    };
+    let revision = client
+        .call(client.admin.abort_rotation(&request))
+        .await?
+        .revision;
     wait_for_end(client, cluster).await?;
-    Ok(Outcome { cluster: cluster.to_string(), done: "aborted", revision })
+    Ok(Outcome {
+        cluster: cluster.to_string(),
+        done: "aborted",
+        revision,
+    })
 }
 
 async fn wait_for_end(client: &Client, cluster: &ClusterId) -> Result<(), Failure> {
     let mut printed = String::new();
     loop {
         let response = client.call(client.admin.rotations()).await?;
-        let Some(rotation) = response.rotations.into_iter().find(|r| r.cluster == cluster.as_str()) else {
+        let Some(rotation) = response
+            .rotations
+            .into_iter()
+            .find(|r| r.cluster == cluster.as_str())
+        else {
             return Ok(());
         };
         let line = describe(&rotation, response.leader_unix_millis);
@@ -97,35 +125,55 @@ pub(super) fn describe(rotation: &Rotation, now: u64) -> String {
         RotationStep::Retiring => "removing the other CA",
         RotationStep::Removed => "other CA removed",
     };
-    let direction = if progress.back { "aborting, old CA: " } else { "" };
+    let direction = if progress.back {
+        "aborting, old CA: "
+    } else {
+        ""
+    };
     let mut line = format!("{}: {direction}{step}", rotation.cluster);
     let step_millis = now.saturating_sub(rotation.since_unix_millis);
     if step_millis > SLOW_STEP_MILLIS {
         line.push_str(&format!(" (for {})", format_age(round(step_millis))));
     }
-    let pending = rotation.waits_for.iter().filter_map(|pending| match pending.expired_unix_millis {
-        Some(since) => {
-            // The lease outlasts the last heartbeat. Rounded, so that the line does not change every second.
-            let heartbeat = format_age(round(now.saturating_sub(since) + LEASE_MILLIS));
-            Some(format!("{} (disconnected, last heartbeat {heartbeat} ago)", pending.cluster))
-        }
-        // Connected clusters usually need a few seconds only.
-        None if step_millis > SLOW_STEP_MILLIS => {
-            Some(format!("{} (connected; check its agent's /status)", pending.cluster))
-        }
-        None => None,
-    });
+    let pending =
+        rotation
+            .waits_for
+            .iter()
+            .filter_map(|pending| match pending.expired_unix_millis {
+                Some(since) => {
+                    // The lease outlasts the last heartbeat. Rounded, so that the line does not change every second.
+                    let heartbeat = format_age(round(now.saturating_sub(since) + LEASE_MILLIS));
+                    Some(format!(
+                        "{} (disconnected, last heartbeat {heartbeat} ago)",
+                        pending.cluster
+                    ))
+                }
+                // Connected clusters usually need a few seconds only.
+                None if step_millis > SLOW_STEP_MILLIS => Some(format!(
+                    "{} (connected; check its agent's /status)",
+                    pending.cluster
+                )),
+                None => None,
+            });
     let pending: Vec<String> = pending.collect();
     if !pending.is_empty() {
         line.push_str(&format!("; waiting for {}", pending.join(", ")));
     }
     // The cluster whose CA is rotated cannot be skipped.
-    let skippable = rotation.waits_for.iter().filter(|pending| pending.expired_unix_millis.is_some());
-    let skippable: Vec<&str> =
-        skippable.map(|pending| pending.cluster.as_str()).filter(|name| *name != rotation.cluster).collect();
+    let skippable = rotation
+        .waits_for
+        .iter()
+        .filter(|pending| pending.expired_unix_millis.is_some());
+    let skippable: Vec<&str> = skippable
+        .map(|pending| pending.cluster.as_str())
+        .filter(|name| *name != rotation.cluster)
+        .collect();
     if !skippable.is_empty() {
         let without = skippable.join(",");
-        line.push_str(&format!(". To skip: isthmus trust rotate {} --without {without}", rotation.cluster));
+        line.push_str(&format!(
+            ". To skip: isthmus trust rotate {} --without {without}",
+            rotation.cluster
+        ));
     }
     line
 }
@@ -166,21 +214,40 @@ mod tests {
         let rotation = Rotation {
             trust_domain: "east.lab".to_owned(),
             cluster: "east".to_owned(),
-            progress: Some(RotationProgress { step: RotationStep::Announced.into(), back: false }),
+            progress: Some(RotationProgress {
+                step: RotationStep::Announced.into(),
+                back: false,
+            }),
             since_unix_millis: 0,
             waits_for: vec![pending("west", None), pending("south", Some(60_000))],
         };
         let announced = "east: distributing the CA certificate to all clusters";
-        let slow =
-            format!("{announced} (for 4 min); waiting for west (connected; check its agent's /status)");
+        let slow = format!(
+            "{announced} (for 4 min); waiting for west (connected; check its agent's /status)"
+        );
         let line = describe(&rotation, 240_000);
         assert!(line.starts_with(&slow), "{line}");
-        assert!(line.contains("south (disconnected, last heartbeat 3 min ago)"), "{line}");
-        assert!(line.ends_with("isthmus trust rotate east --without south"), "{line}");
-        let connected = Rotation { waits_for: vec![pending("west", None)], ..rotation.clone() };
+        assert!(
+            line.contains("south (disconnected, last heartbeat 3 min ago)"),
+            "{line}"
+        );
+        assert!(
+            line.ends_with("isthmus trust rotate east --without south"),
+            "{line}"
+        );
+        let connected = Rotation {
+            waits_for: vec![pending("west", None)],
+            ..rotation.clone()
+        };
         assert_eq!(describe(&connected, 20_000), announced);
         assert_eq!(describe(&connected, 240_000), slow);
-        let owner = Rotation { waits_for: vec![pending("east", Some(60_000))], ..rotation };
-        assert!(!describe(&owner, 240_000).contains("--without"), "the rotated cluster cannot be skipped");
+        let owner = Rotation {
+            waits_for: vec![pending("east", Some(60_000))],
+            ..rotation
+        };
+        assert!(
+            !describe(&owner, 240_000).contains("--without"),
+            "the rotated cluster cannot be skipped"
+        );
     }
 }

@@ -70,7 +70,10 @@ pub async fn fetch(client: &Client) -> Result<TrustStatus, Failure> {
     let mut status = report(&client.catalog(None).await?);
     let rotations = client.call(client.admin.rotations()).await?;
     for rotation in &rotations.rotations {
-        let domain = status.domains.iter_mut().find(|domain| domain.trust_domain == rotation.trust_domain);
+        let domain = status
+            .domains
+            .iter_mut()
+            .find(|domain| domain.trust_domain == rotation.trust_domain);
         if let Some(domain) = domain {
             domain.rotation = Some(describe(rotation, rotations.leader_unix_millis));
         }
@@ -83,12 +86,17 @@ pub async fn fetch(client: &Client) -> Result<TrustStatus, Failure> {
 pub fn report(catalog: &CatalogView) -> TrustStatus {
     let now = SystemTime::UNIX_EPOCH + Duration::from_millis(catalog.now.0);
     let clusters = |domain: &TrustDomain| {
-        let members = catalog.view.clusters.values().filter(|cluster| cluster.trust_domain == *domain);
+        let members = catalog
+            .view
+            .clusters
+            .values()
+            .filter(|cluster| cluster.trust_domain == *domain);
         members.map(|cluster| cluster.id.to_string()).collect()
     };
     let bundles = catalog.view.bundles.values();
-    let mut domains: Vec<Domain> =
-        bundles.map(|bundle| Domain::new(bundle, clusters(&bundle.trust_domain), now)).collect();
+    let mut domains: Vec<Domain> = bundles
+        .map(|bundle| Domain::new(bundle, clusters(&bundle.trust_domain), now))
+        .collect();
     let view = &catalog.view;
     let cluster_bundles = view
         .clusters
@@ -96,8 +104,9 @@ pub fn report(catalog: &CatalogView) -> TrustStatus {
         .filter_map(|cluster| Some((&cluster.id, view.bundles.get(&cluster.trust_domain)?)));
     for group in clusters_with_same_ca_key(cluster_bundles) {
         let group: Vec<String> = group.iter().map(ToString::to_string).collect();
-        for domain in
-            domains.iter_mut().filter(|domain| domain.clusters.iter().any(|one| group.contains(one)))
+        for domain in domains
+            .iter_mut()
+            .filter(|domain| domain.clusters.iter().any(|one| group.contains(one)))
         {
             domain.warnings.push(format!(
                 "clusters {} use the same CA key, so each can issue certificates for the others",
@@ -105,21 +114,33 @@ pub fn report(catalog: &CatalogView) -> TrustStatus {
             ));
         }
     }
-    TrustStatus { revision: view.revision.0, domains, federated: Vec::new() }
+    TrustStatus {
+        revision: view.revision.0,
+        domains,
+        federated: Vec::new(),
+    }
 }
 
 impl Domain {
     fn new(bundle: &Bundle, clusters: Vec<String>, now: SystemTime) -> Self {
         let (_, unusable) = BundleSet::from_bundles([bundle]);
-        let mut warnings: Vec<String> =
-            unusable.into_iter().map(|(_, problem)| problem.to_string()).collect();
+        let mut warnings: Vec<String> = unusable
+            .into_iter()
+            .map(|(_, problem)| problem.to_string())
+            .collect();
         if bundle.authorities.is_empty() {
-            warnings.push("no CA certificate; certificates of this trust domain are not trusted".to_owned());
+            warnings.push(
+                "no CA certificate; certificates of this trust domain are not trusted".to_owned(),
+            );
         }
-        let now_seconds = now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
+        let now_seconds = now
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .map_or(0, |since| since.as_secs());
         let mut authorities = Vec::new();
         for ca in &bundle.authorities {
-            let Ok(info) = inspect(&CertificateDer::from(ca.0.as_slice()), now) else { continue };
+            let Ok(info) = inspect(&CertificateDer::from(ca.0.as_slice()), now) else {
+                continue;
+            };
             // `BundleSet` has reported all other problems.
             let id = info.ca_id.map(|id| id.to_string()).unwrap_or_default();
             let expiry = info.warnings.iter().filter(|warning| is_expiry(warning));
@@ -152,7 +173,8 @@ impl Domain {
 fn is_expiry(warning: &CertificateWarning) -> bool {
     matches!(
         warning,
-        CertificateWarning::ExpiresSoon | CertificateWarning::Ca(CaProblem::Expired | CaProblem::NotYetValid)
+        CertificateWarning::ExpiresSoon
+            | CertificateWarning::Ca(CaProblem::Expired | CaProblem::NotYetValid)
     )
 }
 
@@ -162,14 +184,30 @@ impl Report for TrustStatus {
             return "No trust domains found. A cluster's trust domain appears when its agent publishes its CA.\n"
                 .to_owned();
         }
-        let mut table =
-            Table::new(&["TRUST DOMAIN", "CLUSTERS", "SEQUENCE", "CA", "KEY", "EXPIRES", "DAYS LEFT"]);
+        let mut table = Table::new(&[
+            "TRUST DOMAIN",
+            "CLUSTERS",
+            "SEQUENCE",
+            "CA",
+            "KEY",
+            "EXPIRES",
+            "DAYS LEFT",
+        ]);
         let mut warnings = String::new();
         for domain in &self.domains {
-            let first_cells =
-                || [domain.trust_domain.clone(), domain.clusters.join(","), domain.sequence.to_string()];
+            let first_cells = || {
+                [
+                    domain.trust_domain.clone(),
+                    domain.clusters.join(","),
+                    domain.sequence.to_string(),
+                ]
+            };
             if domain.authorities.is_empty() {
-                table.row(first_cells().into_iter().chain([const { String::new() }; 4]));
+                table.row(
+                    first_cells()
+                        .into_iter()
+                        .chain([const { String::new() }; 4]),
+                );
             }
             for ca in &domain.authorities {
                 table.row(first_cells().into_iter().chain([
@@ -188,12 +226,26 @@ impl Report for TrustStatus {
         } else {
             format!("Needs attention:\n{warnings}\n{}", table.to_text())
         };
-        let rotations: Vec<String> = self.domains.iter().filter_map(|d| d.rotation.clone()).collect();
-        let revoked: Vec<String> = self.domains.iter().flat_map(|d| d.revoked.clone()).collect();
-        let federated: Vec<String> = self.federated.iter().map(FederatedDomain::describe).collect();
-        for (title, lines) in
-            [("CA rotations", rotations), ("Revoked", revoked), ("Federated trust domains", federated)]
-        {
+        let rotations: Vec<String> = self
+            .domains
+            .iter()
+            .filter_map(|d| d.rotation.clone())
+            .collect();
+        let revoked: Vec<String> = self
+            .domains
+            .iter()
+            .flat_map(|d| d.revoked.clone())
+            .collect();
+        let federated: Vec<String> = self
+            .federated
+            .iter()
+            .map(FederatedDomain::describe)
+            .collect();
+        for (title, lines) in [
+            ("CA rotations", rotations),
+            ("Revoked", revoked),
+            ("Federated trust domains", federated),
+        ] {
             if !lines.is_empty() {
                 text.push_str(&format!("\n{title}:\n  {}\n", lines.join("\n  ")));
             }
@@ -213,16 +265,28 @@ mod tests {
     const NOW: i64 = 1_800_000_000;
 
     fn catalog(domain: &str, authorities: Vec<CaCertificate>) -> CatalogView {
-        let mut catalog =
-            CatalogView { now: UnixMillis(NOW.unsigned_abs() * 1_000), ..CatalogView::default() };
-        catalog.view.upsert(Item::Bundle(Bundle::new(domain.parse().unwrap(), authorities, 3, 300)));
+        let mut catalog = CatalogView {
+            now: UnixMillis(NOW.unsigned_abs() * 1_000),
+            ..CatalogView::default()
+        };
+        catalog.view.upsert(Item::Bundle(Bundle::new(
+            domain.parse().unwrap(),
+            authorities,
+            3,
+            300,
+        )));
         catalog
     }
 
     /// A CA certificate of east.lab that expires in so many seconds.
     fn expires_in(seconds: i64) -> CaCertificate {
-        let lifetime = Lifetime { not_before: NOW - 9 * DAY_SECONDS, not_after: NOW + seconds };
-        DomainCa::create(&"east.lab".parse().unwrap(), lifetime).unwrap().ca_certificate()
+        let lifetime = Lifetime {
+            not_before: NOW - 9 * DAY_SECONDS,
+            not_after: NOW + seconds,
+        };
+        DomainCa::create(&"east.lab".parse().unwrap(), lifetime)
+            .unwrap()
+            .ca_certificate()
     }
 
     #[test]
@@ -243,16 +307,24 @@ mod tests {
 
     #[test]
     fn trust_status_reports_missing_damaged_and_misplaced_cas() {
-        let warnings = |authorities| report(&catalog("east.lab", authorities)).domains[0].warnings.clone();
+        let warnings = |authorities| {
+            report(&catalog("east.lab", authorities)).domains[0]
+                .warnings
+                .clone()
+        };
         assert_eq!(
             warnings(vec![]),
             ["no CA certificate; certificates of this trust domain are not trusted"]
         );
-        assert_eq!(warnings(vec![CaCertificate(vec![0])]), ["CA certificate is malformed"]);
+        assert_eq!(
+            warnings(vec![CaCertificate(vec![0])]),
+            ["CA certificate is malformed"]
+        );
         assert_eq!(warnings(vec![expires_in(99 * DAY_SECONDS)]), [""; 0]);
         let misplaced = report(&catalog("west.lab", vec![expires_in(99 * DAY_SECONDS)])).to_text();
         assert!(
-            misplaced.starts_with("Needs attention:\n  west.lab: CA certificate belongs to another"),
+            misplaced
+                .starts_with("Needs attention:\n  west.lab: CA certificate belongs to another"),
             "{misplaced}"
         );
     }

@@ -5,14 +5,26 @@ use crate::setup::{abbreviate, problem};
 use crate::verbs::status::{ServerRow, ServerState};
 
 /// Without server `id`, the other clusters must have a majority of running servers.
-pub(super) fn check_quorum(id: u64, servers: &[ServerRow], other_clusters: &[String]) -> Result<(), Failure> {
-    let voters: Vec<&ServerRow> =
-        servers.iter().filter(|server| server.id != id && server.role != "learner").collect();
-    let running = voters.iter().filter(|server| matches!(server.state, ServerState::Up(_))).count();
+pub(super) fn check_quorum(
+    id: u64,
+    servers: &[ServerRow],
+    other_clusters: &[String],
+) -> Result<(), Failure> {
+    let voters: Vec<&ServerRow> = servers
+        .iter()
+        .filter(|server| server.id != id && server.role != "learner")
+        .collect();
+    let running = voters
+        .iter()
+        .filter(|server| matches!(server.state, ServerState::Up(_)))
+        .count();
     match (voters.len(), other_clusters) {
         (0, []) => Ok(()),
         (0, _) => Err(problem(
-            format!("this cluster runs the only federation server for {}", abbreviate(other_clusters)),
+            format!(
+                "this cluster runs the only federation server for {}",
+                abbreviate(other_clusters)
+            ),
             "uninstall the other clusters first, or give one of them a server: isthmus join --context CONTEXT --with-server",
         )),
         (voters, _) if running * 2 <= voters => Err(problem(
@@ -44,7 +56,12 @@ mod tests {
                     ServerState::Up(StatusResponse::default().into())
                 },
             };
-            check_quorum(1, &(1..).zip(states.chars()).map(row).collect::<Vec<_>>(), other_clusters).is_ok()
+            check_quorum(
+                1,
+                &(1..).zip(states.chars()).map(row).collect::<Vec<_>>(),
+                other_clusters,
+            )
+            .is_ok()
         };
         assert!(is_allowed("+", &[]));
         let found = ["+", "+l", "+-", "++-", "++", "+++", "-++", "++++-"]

@@ -40,12 +40,19 @@ pub(super) async fn find(
     cluster: &Cluster,
     values: &Value,
 ) -> Result<Vec<AffectedResource>, Failure> {
-    let invalid =
-        |error: String| Failure::new(Kind::Usage, format!("invalid values for {}: {error}", cluster.context));
+    let invalid = |error: String| {
+        Failure::new(
+            Kind::Usage,
+            format!("invalid values for {}: {error}", cluster.context),
+        )
+    };
     let Some(settings) = settings::from_values(values, &cluster.namespace).map_err(invalid)? else {
         return Ok(Vec::new());
     };
-    let id = values.text("/cluster").parse::<ClusterId>().map_err(|error| invalid(error.to_string()))?;
+    let id = values
+        .text("/cluster")
+        .parse::<ClusterId>()
+        .map_err(|error| invalid(error.to_string()))?;
     if let Ok(domain) = values.text("/clusterDomain").to_owned().try_into() {
         agent_policy::set_cluster_domain(domain);
         // A process has only one domain.
@@ -56,27 +63,43 @@ pub(super) async fn find(
             ));
         }
     }
-    let (objects, secrets, view, status) =
-        tokio::join!(objects(cluster), secret_names(cluster), view(connection, &id), agent_status(cluster));
+    let (objects, secrets, view, status) = tokio::join!(
+        objects(cluster),
+        secret_names(cluster),
+        view(connection, &id),
+        agent_status(cluster)
+    );
     let view = view.unwrap_or_else(|failure| {
-        note(format_args!("imports and shared policies are not checked: {}", failure.cause()));
+        note(format_args!(
+            "imports and shared policies are not checked: {}",
+            failure.cause()
+        ));
         FederationView::default()
     });
     let state = ClusterState::new(id, settings, &objects?, secrets?, view);
     let status = status.unwrap_or_default();
-    let affected = rules::problems(&state, &status).into_iter().map(|problem| AffectedResource {
-        context: cluster.context.clone(),
-        new: !rules::is_reported(&problem, &state, &status),
-        problem,
-    });
+    let affected = rules::problems(&state, &status)
+        .into_iter()
+        .map(|problem| AffectedResource {
+            context: cluster.context.clone(),
+            new: !rules::is_reported(&problem, &state, &status),
+            problem,
+        });
     Ok(affected.collect())
 }
 
 /// The pods, and the objects of all kinds that an agent reads. `kubectl get` fails if the CRD of one kind is missing.
 async fn objects(cluster: &Cluster) -> Result<Vec<Value>, Failure> {
-    let crds = cluster.run(&["get", "customresourcedefinitions", "--no-headers"]).await?;
-    let crds: BTreeSet<&str> = crds.lines().filter_map(|line| line.split_whitespace().next()).collect();
-    let custom = KINDS.iter().map(|kind| format!("{}.{}", kind.resource.name(), kind.resource.group));
+    let crds = cluster
+        .run(&["get", "customresourcedefinitions", "--no-headers"])
+        .await?;
+    let crds: BTreeSet<&str> = crds
+        .lines()
+        .filter_map(|line| line.split_whitespace().next())
+        .collect();
+    let custom = KINDS
+        .iter()
+        .map(|kind| format!("{}.{}", kind.resource.name(), kind.resource.group));
     let mut kinds = vec!["namespaces,pods,services,endpointslices".to_owned()];
     kinds.extend(custom.filter(|name| crds.contains(name.as_str())));
     cluster.get(&[&kinds.join(","), "--all-namespaces"]).await
@@ -84,24 +107,45 @@ async fn objects(cluster: &Cluster) -> Result<Vec<Value>, Failure> {
 
 /// For a table, the API server sends no contents.
 async fn secret_names(cluster: &Cluster) -> Result<BTreeSet<ObjectKey>, Failure> {
-    let table = cluster.run(&["get", "secrets", "--all-namespaces", "--no-headers"]).await?;
+    let table = cluster
+        .run(&["get", "secrets", "--all-namespaces", "--no-headers"])
+        .await?;
     let key = |line: &str| {
         let mut columns = line.split_whitespace();
-        Some(ObjectKey { namespace: columns.next()?.into(), name: columns.next()?.into() })
+        Some(ObjectKey {
+            namespace: columns.next()?.into(),
+            name: columns.next()?.into(),
+        })
     };
     Ok(table.lines().filter_map(key).collect())
 }
 
 async fn view(connection: &ConnectionArgs, cluster: &ClusterId) -> Result<FederationView, Failure> {
-    Ok(Client::connect(connection).await?.catalog(Some(cluster)).await?.view)
+    Ok(Client::connect(connection)
+        .await?
+        .catalog(Some(cluster))
+        .await?
+        .view)
 }
 
 /// The status page of a ready replica. After a failed upgrade, there may be none.
 async fn agent_status(cluster: &Cluster) -> Option<Value> {
-    let pods = cluster.get(&["pods", &format!("--selector=app.kubernetes.io/name={AGENT}")]).await.ok()?;
-    for pod in pods.iter().filter(|pod| pod.condition("Ready", "True").is_some()) {
+    let pods = cluster
+        .get(&[
+            "pods",
+            &format!("--selector=app.kubernetes.io/name={AGENT}"),
+        ])
+        .await
+        .ok()?;
+    for pod in pods
+        .iter()
+        .filter(|pod| pod.condition("Ready", "True").is_some())
+    {
         let page = async {
-            Pages::open(pod.name(), cluster.forward(pod.name(), AGENT_PORT)).await?.get("status").await
+            Pages::open(pod.name(), cluster.forward(pod.name(), AGENT_PORT))
+                .await?
+                .get("status")
+                .await
         };
         if let Ok(page) = page.await {
             return serde_json::from_str(&page).ok();
@@ -112,17 +156,33 @@ async fn agent_status(cluster: &Cluster) -> Option<Value> {
 
 pub(super) fn to_text(resources: &[AffectedResource]) -> String {
     let mut table = Table::new(&["CONTEXT", "RESOURCE", "NEW", "CODE", "CAUSE AND NEXT STEP"]);
-    for AffectedResource { context, problem, new } in resources {
-        let field = problem.field.as_ref().map(|field| format!("{field}: ")).unwrap_or_default();
+    for AffectedResource {
+        context,
+        problem,
+        new,
+    } in resources
+    {
+        let field = problem
+            .field
+            .as_ref()
+            .map(|field| format!("{field}: "))
+            .unwrap_or_default();
         table.row([
             context.clone(),
-            problem.object.as_ref().map(ToString::to_string).unwrap_or_default(),
+            problem
+                .object
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
             if *new { "yes" } else { "no" }.to_owned(),
             problem.reason.as_str().to_owned(),
             format!("{field}{}", problem.message),
         ]);
     }
-    format!("This release rejects these resources, or applies only a part of them:\n{}", table.to_text())
+    format!(
+        "This release rejects these resources, or applies only a part of them:\n{}",
+        table.to_text()
+    )
 }
 
 #[cfg(test)]

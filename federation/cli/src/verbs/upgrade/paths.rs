@@ -22,7 +22,10 @@ pub(super) async fn check(
     }
     let view = Client::connect(connection).await?.catalog(None).await?.view;
     let mut problems = Vec::new();
-    for name in agents.iter().filter_map(|change| change.values.text("/cluster").parse().ok()) {
+    for name in agents
+        .iter()
+        .filter_map(|change| change.values.text("/cluster").parse().ok())
+    {
         unusable_relays(&name, given, &view).iter().for_each(warn);
         problems.extend(needs_inbound(&name, given, &view));
     }

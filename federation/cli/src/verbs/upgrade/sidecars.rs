@@ -11,10 +11,16 @@ use crate::verbs::version::VERSION;
 
 /// The running pods with an old sidecar, as `context: namespace/name`.
 pub(super) async fn outdated(cluster: &Cluster) -> Result<Vec<String>, Failure> {
-    let selection =
-        ["pods", "--all-namespaces", "--selector", SIDECAR_LABEL, "--field-selector=status.phase=Running"];
+    let selection = [
+        "pods",
+        "--all-namespaces",
+        "--selector",
+        SIDECAR_LABEL,
+        "--field-selector=status.phase=Running",
+    ];
     // Helm has written this ConfigMap. The settings that the agent publishes change only when a new replica leads.
-    let (pods, mut config) = tokio::try_join!(cluster.get(&selection), cluster.get(&["configmap", AGENT]))?;
+    let (pods, mut config) =
+        tokio::try_join!(cluster.get(&selection), cluster.get(&["configmap", AGENT]))?;
     let images = images(config.pop().unwrap_or_default().text("/data/agent.toml"));
     Ok(pods
         .iter()
@@ -27,12 +33,17 @@ pub(super) async fn outdated(cluster: &Cluster) -> Result<Vec<String>, Failure> 
 fn images(agent_toml: &str) -> Vec<String> {
     let settings = agent_toml.lines().filter_map(|line| line.split_once(" = "));
     let images = settings.filter(|(key, _)| ["proxy_image", "capture_image"].contains(key));
-    images.filter_map(|(_, image)| serde_json::from_str(image).ok()).collect()
+    images
+        .filter_map(|(_, image)| serde_json::from_str(image).ok())
+        .collect()
 }
 
 fn is_outdated(pod: &Value, images: &[String]) -> bool {
-    let has_image =
-        |image: &String| pod.list("/spec/initContainers").iter().any(|it| it.text("/image") == image);
+    let has_image = |image: &String| {
+        pod.list("/spec/initContainers")
+            .iter()
+            .any(|it| it.text("/image") == image)
+    };
     pod.annotation(VERSION_ANNOTATION) != VERSION || !images.iter().all(has_image)
 }
 
@@ -46,10 +57,17 @@ mod tests {
     fn sidecar_of_another_release_or_image_is_outdated() {
         let is_old = |version: Option<&str>, image: &str| {
             let pod = json!({"metadata": {"annotations": {VERSION_ANNOTATION: version}}, "spec": {"initContainers": [{"image": image}]}});
-            is_outdated(&pod, &images("[sidecars]\nproxy_image = \"envoy:2\"\nipv6 = false\n"))
+            is_outdated(
+                &pod,
+                &images("[sidecars]\nproxy_image = \"envoy:2\"\nipv6 = false\n"),
+            )
         };
         assert_eq!(
-            [is_old(Some(VERSION), "envoy:2"), is_old(Some(VERSION), "envoy:1"), is_old(None, "envoy:2")],
+            [
+                is_old(Some(VERSION), "envoy:2"),
+                is_old(Some(VERSION), "envoy:1"),
+                is_old(None, "envoy:2")
+            ],
             [false, true, true]
         );
     }

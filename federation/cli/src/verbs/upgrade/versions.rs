@@ -10,7 +10,10 @@ use crate::verbs::version::VERSION;
 
 /// Why a release cannot be upgraded with these values.
 pub(super) fn obstacle(context: &str, release: &Release, given: &Value) -> Option<Failure> {
-    let version = release.version.as_deref().filter(|version| *version != VERSION)?;
+    let version = release
+        .version
+        .as_deref()
+        .filter(|version| *version != VERSION)?;
     if parse_version(version) > parse_version(VERSION) {
         return Some(problem(
             format!("{context} runs release {version}, and this CLI is {VERSION}"),
@@ -38,15 +41,22 @@ mod tests {
     fn upgrade_neither_downgrades_nor_keeps_an_old_image() {
         let cause = |version: &str, stored: Value, given: Value| {
             let mut release = Release::default();
-            (release.version, release.values) = (Some(version.to_owned()), json!({"image": stored}));
+            (release.version, release.values) =
+                (Some(version.to_owned()), json!({"image": stored}));
             obstacle("east", &release, &json!({"image": given}))
                 .map(|failure| failure.cause().to_owned())
                 .unwrap_or_default()
         };
         assert!(cause("99.0.0", json!({}), json!({})).contains("runs release 99.0.0"));
         assert!(cause("0.1.0", json!({"tag": "old"}), json!({})).contains("image.tag"));
-        assert!(cause("0.1.0", json!({"digest": "old"}), json!({"tag": "new"})).contains("image.digest"));
-        assert_eq!(cause("0.1.0", json!({"tag": "old"}), json!({"tag": ""})), "");
+        assert!(
+            cause("0.1.0", json!({"digest": "old"}), json!({"tag": "new"}))
+                .contains("image.digest")
+        );
+        assert_eq!(
+            cause("0.1.0", json!({"tag": "old"}), json!({"tag": ""})),
+            ""
+        );
         assert_eq!(cause(VERSION, json!({"tag": "own"}), json!({})), "");
     }
 }

@@ -30,12 +30,25 @@ impl Tracker {
                 }
                 let generation = Generation(committed.generation);
                 let revision = Revision(committed.revision);
-                (committed.subject, ItemState::Committed { generation, revision })
+                (
+                    committed.subject,
+                    ItemState::Committed {
+                        generation,
+                        revision,
+                    },
+                )
             }
             Some(Response::Refused(refused)) => {
                 let generation = Generation(refused.generation);
                 let (reason, message) = (refused.reason, refused.message);
-                (refused.subject, ItemState::Refused { generation, reason, message })
+                (
+                    refused.subject,
+                    ItemState::Refused {
+                        generation,
+                        reason,
+                        message,
+                    },
+                )
             }
             // A response type of a later version.
             None => return Ok(()),
@@ -56,26 +69,42 @@ impl Tracker {
 
     /// Queues the offered items that the servers do not have. Items that changed after the offer are queued already.
     fn offer_answered(&mut self, compared: wire::Compared) {
-        let Some(offer) = self.offers.as_mut().and_then(Offers::take_answered) else { return };
+        let Some(offer) = self.offers.as_mut().and_then(Offers::take_answered) else {
+            return;
+        };
         let revision = Revision(compared.revision);
         if offer.bundle.is_some() && offer.bundle == self.publication.bundle {
             if compared.bundle_same {
-                let state = ItemState::Committed { generation: Generation(0), revision };
-                self.status.send_modify(|status| status.bundle = Some(state));
+                let state = ItemState::Committed {
+                    generation: Generation(0),
+                    revision,
+                };
+                self.status
+                    .send_modify(|status| status.bundle = Some(state));
             } else {
                 self.queue.push(QueuedItem::Bundle);
             }
         }
         // Exports without a result are sent; surplus results are ignored.
-        let results = compared.exports.into_iter().map(Some).chain(std::iter::repeat(None));
+        let results = compared
+            .exports
+            .into_iter()
+            .map(Some)
+            .chain(std::iter::repeat(None));
         let mut committed = Vec::new();
         for ((id, export), result) in offer.exports.into_iter().zip(results) {
             let on_servers = result.and_then(|known| known.generation).map(Generation);
             if let Some(generation) = on_servers {
                 self.generations.observe(generation);
             }
-            let Some(entry) = self.entries.get_mut(&id) else { continue };
-            if !entry.export.as_ref().is_some_and(|current| Arc::ptr_eq(current, &export)) {
+            let Some(entry) = self.entries.get_mut(&id) else {
+                continue;
+            };
+            if !entry
+                .export
+                .as_ref()
+                .is_some_and(|current| Arc::ptr_eq(current, &export))
+            {
                 continue;
             }
             match on_servers {
@@ -83,17 +112,25 @@ impl Tracker {
                     entry.generation = Some(generation);
                     self.replace_base(&id, Some((generation, export)));
                     self.rejected.remove(&QueuedItem::Export(id.clone()));
-                    committed.push((id, ItemState::Committed { generation, revision }));
+                    committed.push((
+                        id,
+                        ItemState::Committed {
+                            generation,
+                            revision,
+                        },
+                    ));
                 }
                 _ => {
                     // Keeps the generation only if it is above that on the servers.
-                    entry.generation =
-                        entry.generation.filter(|own| on_servers.is_none_or(|other| *own > other));
+                    entry.generation = entry
+                        .generation
+                        .filter(|own| on_servers.is_none_or(|other| *own > other));
                     self.queue.push(QueuedItem::Export(id));
                 }
             }
         }
-        self.status.send_modify(|status| status.exports.extend(committed));
+        self.status
+            .send_modify(|status| status.exports.extend(committed));
         if self.offers.as_ref().is_some_and(Offers::is_done) {
             self.queue.push(QueuedItem::SyncPoint);
         }
@@ -102,13 +139,17 @@ impl Tracker {
     fn hello_answered(&mut self, state: ItemState) -> Result<(), RegistrationRefused> {
         self.unanswered_hellos = self.unanswered_hellos.saturating_sub(1);
         let result = match &state {
-            ItemState::Refused { reason, message, .. } => {
-                Err(RegistrationRefused { reason: reason.clone(), message: message.clone() })
-            }
+            ItemState::Refused {
+                reason, message, ..
+            } => Err(RegistrationRefused {
+                reason: reason.clone(),
+                message: message.clone(),
+            }),
             _ => Ok(()),
         };
         if self.unanswered_hellos == 0 {
-            self.status.send_modify(|status| status.registration = state);
+            self.status
+                .send_modify(|status| status.registration = state);
         }
         result
     }
@@ -121,13 +162,15 @@ impl Tracker {
         if matches!(state, ItemState::Refused { .. }) {
             self.rejected.insert(QueuedItem::Bundle);
         }
-        self.status.send_modify(|status| status.bundle = Some(state));
+        self.status
+            .send_modify(|status| status.bundle = Some(state));
     }
 
     fn sync_point_answered(&mut self, state: &ItemState) {
         match state {
             ItemState::Committed { revision, .. } => {
-                self.status.send_modify(|status| status.synced = Some(*revision));
+                self.status
+                    .send_modify(|status| status.synced = Some(*revision));
             }
             ItemState::Refused { .. } => {
                 self.rejected.insert(QueuedItem::SyncPoint);
@@ -137,10 +180,14 @@ impl Tracker {
     }
 
     fn export_answered(&mut self, id: ServiceId, state: ItemState) {
-        let (ItemState::Committed { generation, .. } | ItemState::Refused { generation, .. }) = &state else {
+        let (ItemState::Committed { generation, .. } | ItemState::Refused { generation, .. }) =
+            &state
+        else {
             return;
         };
-        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let Some(entry) = self.entries.get_mut(&id) else {
+            return;
+        };
         if entry.generation != Some(*generation) {
             return;
         }
@@ -173,5 +220,8 @@ impl Tracker {
 }
 
 fn is_hello(subject: Option<&wire::Subject>) -> bool {
-    matches!(subject.and_then(|s| s.subject.as_ref()), Some(Subject::Hello(_)))
+    matches!(
+        subject.and_then(|s| s.subject.as_ref()),
+        Some(Subject::Hello(_))
+    )
 }

@@ -9,7 +9,9 @@ fn bundle(domain: &str) -> Item {
 }
 
 fn message(message: Message) -> wire::WatchResponse {
-    wire::WatchResponse { message: Some(message) }
+    wire::WatchResponse {
+        message: Some(message),
+    }
 }
 
 fn begin() -> wire::WatchResponse {
@@ -29,11 +31,17 @@ fn end(revision: u64) -> wire::WatchResponse {
 }
 
 fn end_of(incarnation: u64, revision: u64) -> wire::WatchResponse {
-    message(Message::SnapshotEnd(wire::SnapshotEnd { revision, incarnation }))
+    message(Message::SnapshotEnd(wire::SnapshotEnd {
+        revision,
+        incarnation,
+    }))
 }
 
 fn progress(revision: u64) -> wire::WatchResponse {
-    message(Message::Progress(wire::Progress { revision, leader_unix_millis: 5 }))
+    message(Message::Progress(wire::Progress {
+        revision,
+        leader_unix_millis: 5,
+    }))
 }
 
 /// Applies messages and returns the trust domains and revisions of the published views.
@@ -43,7 +51,10 @@ fn apply_all(
 ) -> Vec<(u64, String)> {
     let mut published = Vec::new();
     for message in messages {
-        if let Step::Complete { view: Some(view), .. } = assembler.apply(message).unwrap() {
+        if let Step::Complete {
+            view: Some(view), ..
+        } = assembler.apply(message).unwrap()
+        {
             let names: Vec<_> = view.bundles.keys().map(ToString::to_string).collect();
             published.push((view.revision.0, names.join(",")));
         }
@@ -62,7 +73,10 @@ fn snapshot_replaces_the_whole_view() {
         apply_all(&mut assembler, [begin(), upsert("a"), upsert("b"), end(7)]),
         [(7, "a,b".to_owned())]
     );
-    assert_eq!(apply_all(&mut assembler, [begin(), upsert("c"), end(9)]), [(9, "c".to_owned())]);
+    assert_eq!(
+        apply_all(&mut assembler, [begin(), upsert("c"), end(9)]),
+        [(9, "c".to_owned())]
+    );
     assert_eq!(assembler.start_stream().1, Revision(9));
 }
 
@@ -70,8 +84,14 @@ fn snapshot_replaces_the_whole_view() {
 fn changes_are_published_at_progress() {
     let mut assembler = empty();
     apply_all(&mut assembler, [begin(), upsert("a"), end(7)]);
-    assert_eq!(apply_all(&mut assembler, [upsert("b"), remove("a"), upsert("c")]), []);
-    assert_eq!(apply_all(&mut assembler, [progress(9)]), [(9, "b,c".to_owned())]);
+    assert_eq!(
+        apply_all(&mut assembler, [upsert("b"), remove("a"), upsert("c")]),
+        []
+    );
+    assert_eq!(
+        apply_all(&mut assembler, [progress(9)]),
+        [(9, "b,c".to_owned())]
+    );
 }
 
 #[test]
@@ -79,7 +99,11 @@ fn progress_without_changes_publishes_no_view() {
     let mut assembler = empty();
     apply_all(&mut assembler, [begin(), upsert("a"), end(7)]);
     let step = assembler.apply(progress(12)).unwrap();
-    let expected = Step::Complete { revision: Revision(12), leader_time: Some(UnixMillis(5)), view: None };
+    let expected = Step::Complete {
+        revision: Revision(12),
+        leader_time: Some(UnixMillis(5)),
+        view: None,
+    };
     assert_eq!(step, expected);
     assert_eq!(assembler.start_stream().1, Revision(12));
     // A server that lags behind the previous one does not lower the revision.
@@ -95,16 +119,25 @@ fn interrupted_stream_leaves_no_partial_changes() {
     assert_eq!(assembler.start_stream().1, Revision(7));
     apply_all(&mut assembler, [upsert("y"), remove("a")]);
     assert_eq!(assembler.start_stream().1, Revision(7));
-    assert_eq!(apply_all(&mut assembler, [upsert("b"), progress(8)]), [(8, "a,b".to_owned())]);
+    assert_eq!(
+        apply_all(&mut assembler, [upsert("b"), progress(8)]),
+        [(8, "a,b".to_owned())]
+    );
 }
 
 #[test]
 fn watch_resumes_from_the_last_known_good_view() {
-    let mut view = FederationView { revision: Revision(40), ..FederationView::default() };
+    let mut view = FederationView {
+        revision: Revision(40),
+        ..FederationView::default()
+    };
     view.upsert(bundle("a"));
     let mut assembler = Assembler::new(Arc::new(view));
     assert_eq!(assembler.start_stream().1, Revision(40));
-    assert_eq!(apply_all(&mut assembler, [upsert("b"), progress(41)]), [(41, "a,b".to_owned())]);
+    assert_eq!(
+        apply_all(&mut assembler, [upsert("b"), progress(41)]),
+        [(41, "a,b".to_owned())]
+    );
 }
 
 #[test]
@@ -123,7 +156,10 @@ fn snapshot_reverts_only_after_the_federation_was_recreated() {
     ];
     for (current, next, accepted) in cases {
         let mut assembler = empty();
-        apply_all(&mut assembler, [begin(), upsert("a"), end_of(current.0, current.1)]);
+        apply_all(
+            &mut assembler,
+            [begin(), upsert("a"), end_of(current.0, current.1)],
+        );
         apply_all(&mut assembler, [begin(), upsert("b")]);
         let step = assembler.apply(end_of(next.0, next.1));
         assert_eq!(step.is_ok(), accepted, "{current:?}, then {next:?}");
@@ -143,17 +179,37 @@ fn invalid_messages_end_the_stream() {
         let mut steps = messages.into_iter().map(|m| assembler.apply(m));
         steps.find_map(Result::err)
     };
-    assert!(matches!(error_of(vec![end(1)]), Some(AssemblerError::Protocol(_))));
-    assert!(matches!(error_of(vec![begin(), progress(1)]), Some(AssemblerError::Protocol(_))));
-    assert!(matches!(error_of(vec![begin(), remove("a")]), Some(AssemblerError::Protocol(_))));
+    assert!(matches!(
+        error_of(vec![end(1)]),
+        Some(AssemblerError::Protocol(_))
+    ));
+    assert!(matches!(
+        error_of(vec![begin(), progress(1)]),
+        Some(AssemblerError::Protocol(_))
+    ));
+    assert!(matches!(
+        error_of(vec![begin(), remove("a")]),
+        Some(AssemblerError::Protocol(_))
+    ));
     let mut invalid = wire::Bundle::from(&Bundle::new("a".parse().unwrap(), vec![], 1, 1));
     invalid.trust_domain = "NOT A DOMAIN".to_owned();
-    let invalid = wire::Item { item: Some(wire::item::Item::Bundle(invalid)) };
+    let invalid = wire::Item {
+        item: Some(wire::item::Item::Bundle(invalid)),
+    };
     let invalid = message(Message::Upsert(invalid.encode_to_vec().into()));
-    assert!(matches!(error_of(vec![invalid.clone()]), Some(AssemblerError::InvalidItem(_))));
-    assert!(matches!(error_of(vec![begin(), invalid]), Some(AssemblerError::InvalidItem(_))));
+    assert!(matches!(
+        error_of(vec![invalid.clone()]),
+        Some(AssemblerError::InvalidItem(_))
+    ));
+    assert!(matches!(
+        error_of(vec![begin(), invalid]),
+        Some(AssemblerError::InvalidItem(_))
+    ));
     let truncated = message(Message::Upsert(encoded(&bundle("a")).slice(1..)));
-    assert!(matches!(error_of(vec![begin(), truncated]), Some(AssemblerError::InvalidItem(_))));
+    assert!(matches!(
+        error_of(vec![begin(), truncated]),
+        Some(AssemblerError::InvalidItem(_))
+    ));
 }
 
 #[test]
@@ -172,7 +228,11 @@ fn message_types_of_later_versions_are_ignored() {
 #[test]
 fn view_of_an_earlier_release_is_replaced_by_a_snapshot() {
     let resumes_at = |lacks_fields| {
-        let saved = FederationView { revision: Revision(7), lacks_fields, ..FederationView::default() };
+        let saved = FederationView {
+            revision: Revision(7),
+            lacks_fields,
+            ..FederationView::default()
+        };
         Assembler::new(saved.into()).start_stream().1
     };
     assert_eq!([false, true].map(resumes_at), [Revision(7), Revision(0)]);

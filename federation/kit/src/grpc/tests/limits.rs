@@ -9,7 +9,10 @@ use super::*;
 async fn stall_handshake(pki: &Pki, address: SocketAddr) -> TcpStream {
     let name = ServerName::try_from("peer.test").unwrap();
     let mut hello = Vec::new();
-    rustls::ClientConnection::new(pki.client(None), name).unwrap().write_tls(&mut hello).unwrap();
+    rustls::ClientConnection::new(pki.client(None), name)
+        .unwrap()
+        .write_tls(&mut hello)
+        .unwrap();
     let mut tcp = TcpStream::connect(address).await.unwrap();
     tcp.write_all(&hello).await.unwrap();
     timeout(LONG, tcp.read_u8()).await.unwrap().unwrap();
@@ -30,8 +33,14 @@ async fn client_evicts_silent_connections_of_its_own_address() {
     for _ in 0..10 {
         silent.push(TcpStream::connect(address).await.unwrap());
     }
-    ask(dial(address, pki.client(Some(pki.leaf()))), "/peer").await.unwrap();
-    eventually(LONG, async || metrics.failures(HandshakeFailure::Overloaded) == 7).await.unwrap();
+    ask(dial(address, pki.client(Some(pki.leaf()))), "/peer")
+        .await
+        .unwrap();
+    eventually(LONG, async || {
+        metrics.failures(HandshakeFailure::Overloaded) == 7
+    })
+    .await
+    .unwrap();
     server.abort();
 }
 
@@ -43,7 +52,9 @@ async fn running_handshake_is_evicted_only_after_it_stalls() {
     let request = async || ask(dial(address, pki.client(Some(pki.leaf()))), "/peer").await;
     request().await.unwrap_err();
     skip(HANDSHAKE_TIMEOUT / 2).await;
-    eventually(LONG, async || request().await.is_ok()).await.unwrap();
+    eventually(LONG, async || request().await.is_ok())
+        .await
+        .unwrap();
     assert_eq!(metrics.failures(HandshakeFailure::Timeout), 0);
     server.abort();
 }
@@ -53,7 +64,11 @@ async fn burst_of_clients_above_the_limit_completes() {
     let (pki, metrics) = (Pki::new(), HandshakeMetrics::default());
     let (address, server) = serve(&pki, &metrics, 8).await;
     let config = pki.client(Some(pki.leaf()));
-    let connect = async || ask(dial(address, Arc::clone(&config)), "/peer").await.is_ok();
+    let connect = async || {
+        ask(dial(address, Arc::clone(&config)), "/peer")
+            .await
+            .is_ok()
+    };
     let clients = (0..64).map(|_| eventually(LONG, &connect));
     futures::future::try_join_all(clients).await.unwrap();
     server.abort();

@@ -27,7 +27,10 @@ impl<'a> Cuts<'a> {
     pub(super) fn apply(&self, clusters: &Clusters, inputs: &mut FailoverInputsByCluster) {
         let before = inputs.clone();
         for caller in clusters.values() {
-            for exporter in clusters.values().filter(|exporter| exporter.id != caller.id) {
+            for exporter in clusters
+                .values()
+                .filter(|exporter| exporter.id != caller.id)
+            {
                 if let Some(link) = self.changed_link(caller, exporter, clusters, &before) {
                     let own = Arc::make_mut(inputs.entry(caller.id.clone()).or_default());
                     own.links.insert(exporter.id.clone(), link);
@@ -70,16 +73,32 @@ impl<'a> Cuts<'a> {
             Some(leg(from)?.saturating_add(leg(to)?))
         };
         let mut working: Vec<ClusterId> = relays().filter(works).cloned().collect();
-        working.sort_by_key(|relay| (link.relays.first() != Some(relay), micros(relay).unwrap_or(u32::MAX)));
+        working.sort_by_key(|relay| {
+            (
+                link.relays.first() != Some(relay),
+                micros(relay).unwrap_or(u32::MAX),
+            )
+        });
         match working.first() {
-            None => link.recovery = Recovery::Down { since: UnixMillis(0) },
+            None => {
+                link.recovery = Recovery::Down {
+                    since: UnixMillis(0),
+                }
+            }
             Some(relay) if link.relays.first() == Some(relay) => {}
             Some(relay) => {
                 let sum = micros(relay).map(RoundTrip::from);
-                link.round_trip = sum.map(|time| Percentiles { p50: time, p90: time, p99: time });
+                link.round_trip = sum.map(|time| Percentiles {
+                    p50: time,
+                    p90: time,
+                    p99: time,
+                });
             }
         }
-        Some(Link { relays: working, ..link })
+        Some(Link {
+            relays: working,
+            ..link
+        })
     }
 }
 
@@ -105,13 +124,21 @@ mod tests {
         }
         let legs = "rtt(east,south)=12ms, rtt(west,south)=27ms, rtt(east,north)=100ms, rtt(west,north)=120ms";
         let scenario: Scenario = parse(&format!("{events}, {legs}"));
-        let (_, inputs) = scenario.apply(&view, &FailoverInputsByCluster::new()).unwrap();
-        match inputs.get(&parse(from)).and_then(|inputs| inputs.links.get(&parse("west"))) {
+        let (_, inputs) = scenario
+            .apply(&view, &FailoverInputsByCluster::new())
+            .unwrap();
+        match inputs
+            .get(&parse(from))
+            .and_then(|inputs| inputs.links.get(&parse("west")))
+        {
             None => "unchanged".to_owned(),
             Some(link) if !link.is_reachable() => "down".to_owned(),
             Some(link) => {
                 let relays = link.relays.iter().map(ToString::to_string);
-                relays.chain(link.round_trip.map(|it| it.p50.to_string())).collect::<Vec<_>>().join(", ")
+                relays
+                    .chain(link.round_trip.map(|it| it.p50.to_string()))
+                    .collect::<Vec<_>>()
+                    .join(", ")
             }
         }
     }
@@ -121,7 +148,11 @@ mod tests {
         for (from, events, expected) in [
             ("east", "cut(west,east)", "south, north, 39 ms"),
             ("east", "cut(east,west), cut(south,west)", "north, 220 ms"),
-            ("east", "cut(east,west), cut(east,south), cut(north,west)", "down"),
+            (
+                "east",
+                "cut(east,west), cut(east,south), cut(north,west)",
+                "down",
+            ),
             ("east", "cut(east,south)", "unchanged"),
             ("shop", "cut(shop,west)", "unchanged"),
             ("shop", "cut(shop,north)", "south"),

@@ -35,7 +35,10 @@ impl FromStr for Scenario {
             inside = c == '(' || (inside && c != ')');
             c == ',' && !inside
         };
-        text.split(separator).map(|event| event.trim().parse()).collect::<Result<_, _>>().map(Self)
+        text.split(separator)
+            .map(|event| event.trim().parse())
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 }
 
@@ -52,24 +55,42 @@ impl FromStr for Event {
                 Ok(Self::Drained(cluster.parse()?, scope.parse()?))
             }
             ("rtt", millis) => {
-                let millis = millis.strip_prefix('=').and_then(|text| text.strip_suffix("ms"));
-                let millis = millis.and_then(|text| text.parse().ok()).ok_or_else(unknown)?;
+                let millis = millis
+                    .strip_prefix('=')
+                    .and_then(|text| text.strip_suffix("ms"));
+                let millis = millis
+                    .and_then(|text| text.parse().ok())
+                    .ok_or_else(unknown)?;
                 let (from, to) = target.split_once(',').ok_or_else(unknown)?;
-                Ok(Self::RoundTrip(from.trim().parse()?, to.trim().parse()?, millis))
+                Ok(Self::RoundTrip(
+                    from.trim().parse()?,
+                    to.trim().parse()?,
+                    millis,
+                ))
             }
             ("cut", "") => {
-                let pair = target.split_once(',').filter(|(from, to)| from.trim() != to.trim());
+                let pair = target
+                    .split_once(',')
+                    .filter(|(from, to)| from.trim() != to.trim());
                 let (from, to) = pair.ok_or_else(unknown)?;
                 Ok(Self::Cut(from.trim().parse()?, to.trim().parse()?))
             }
             ("ready", percent) => {
-                let percent = percent.strip_prefix('=').and_then(|text| text.strip_suffix('%'));
-                let percent = percent.and_then(|text| text.parse().ok()).filter(|percent| *percent <= 100);
+                let percent = percent
+                    .strip_prefix('=')
+                    .and_then(|text| text.strip_suffix('%'));
+                let percent = percent
+                    .and_then(|text| text.parse().ok())
+                    .filter(|percent| *percent <= 100);
                 let (cluster, service) = match target.split_once('/') {
                     Some((cluster, service)) => (cluster, Some(service.parse()?)),
                     None => (target, None),
                 };
-                Ok(Self::Ready(cluster.parse()?, service, percent.ok_or_else(unknown)?))
+                Ok(Self::Ready(
+                    cluster.parse()?,
+                    service,
+                    percent.ok_or_else(unknown)?,
+                ))
             }
             _ => Err(unknown()),
         }
@@ -82,11 +103,19 @@ impl fmt::Display for Scenario {
             let separator = if at == 0 { "" } else { ", " };
             match event {
                 Event::Down(cluster) => write!(f, "{separator}down({cluster})")?,
-                Event::Drained(cluster, DrainScope::Cluster) => write!(f, "{separator}drained({cluster})")?,
-                Event::Drained(cluster, scope) => write!(f, "{separator}drained({cluster}/{scope})")?,
-                Event::RoundTrip(from, to, millis) => write!(f, "{separator}rtt({from},{to})={millis}ms")?,
+                Event::Drained(cluster, DrainScope::Cluster) => {
+                    write!(f, "{separator}drained({cluster})")?
+                }
+                Event::Drained(cluster, scope) => {
+                    write!(f, "{separator}drained({cluster}/{scope})")?
+                }
+                Event::RoundTrip(from, to, millis) => {
+                    write!(f, "{separator}rtt({from},{to})={millis}ms")?
+                }
                 Event::Cut(from, to) => write!(f, "{separator}cut({from},{to})")?,
-                Event::Ready(cluster, None, percent) => write!(f, "{separator}ready({cluster})={percent}%")?,
+                Event::Ready(cluster, None, percent) => {
+                    write!(f, "{separator}ready({cluster})={percent}%")?
+                }
                 Event::Ready(cluster, Some(service), percent) => {
                     write!(f, "{separator}ready({cluster}/{service})={percent}%")?;
                 }

@@ -8,18 +8,28 @@ use crate::testing::parse;
 
 /// `east` and `west` export the service; `south` only calls it.
 fn routing(edit_west: impl FnOnce(&mut Cluster, &mut Export)) -> Routing {
-    let cluster =
-        |id: &str| Cluster { gateways: vec![testing::gateway("192.0.2.1:15443")], ..testing::cluster(id) };
-    let in_zone = |zone: &str| Locality { zone: Some(parse(zone)), ready: 1, total: 1 };
-    let east =
-        Export { localities: vec![in_zone("a"), in_zone("b")], ..testing::export("east", "demo/echo") };
+    let cluster = |id: &str| Cluster {
+        gateways: vec![testing::gateway("192.0.2.1:15443")],
+        ..testing::cluster(id)
+    };
+    let in_zone = |zone: &str| Locality {
+        zone: Some(parse(zone)),
+        ready: 1,
+        total: 1,
+    };
+    let east = Export {
+        localities: vec![in_zone("a"), in_zone("b")],
+        ..testing::export("east", "demo/echo")
+    };
     let (mut west, mut export) = (cluster("west"), testing::export("west", "demo/echo"));
     edit_west(&mut west, &mut export);
     let mut routing = Routing::default();
     [cluster("east"), cluster("south"), west]
         .into_iter()
         .for_each(|it| routing.view.upsert(Item::Cluster(it)));
-    [east, export].into_iter().for_each(|it| routing.view.upsert(Item::Export(it.into())));
+    [east, export]
+        .into_iter()
+        .for_each(|it| routing.view.upsert(Item::Export(it.into())));
     routing
 }
 
@@ -31,33 +41,76 @@ fn stranded(routing: &Routing, scope: &str) -> String {
 #[test]
 fn drain_strands_the_clients_that_cannot_use_the_other_exporter() {
     let mut restricted = routing(|_, _| {});
-    let policy = FailoverPolicy { allowed_regions: Some([].into()), ..FailoverPolicy::default() };
-    let inputs = FailoverInputs { policies: [(Scope::All, policy)].into(), ..FailoverInputs::default() };
+    let policy = FailoverPolicy {
+        allowed_regions: Some([].into()),
+        ..FailoverPolicy::default()
+    };
+    let inputs = FailoverInputs {
+        policies: [(Scope::All, policy)].into(),
+        ..FailoverInputs::default()
+    };
     restricted.inputs.insert(parse("east"), inputs.into());
     for (case, routing, expected) in [
         ("healthy", routing(|_, _| {}), ""),
         ("policy", restricted, "east"),
-        ("cut link", routing(|_, _| {}).after(&parse("cut(south,west)")).unwrap(), "south"),
-        ("scope", routing(|_, it| it.scope = ExportScope::Clusters([parse("east")].into())), "south"),
-        ("other port", routing(|_, it| it.ports = vec![testing::named_port("admin", 81)]), "east south west"),
-        ("other kind", routing(|_, it| it.kind = ExportKind::Headless), "east south west"),
-        ("not ready", routing(|_, it| it.localities = vec![testing::locality(0, 1)]), "east south west"),
-        ("no gateway", routing(|it, _| it.gateways.clear()), "east south"),
-        ("no agent", routing(|it, _| it.lease = Lease::Expired { at: UnixMillis(1) }), "east south"),
+        (
+            "cut link",
+            routing(|_, _| {}).after(&parse("cut(south,west)")).unwrap(),
+            "south",
+        ),
+        (
+            "scope",
+            routing(|_, it| it.scope = ExportScope::Clusters([parse("east")].into())),
+            "south",
+        ),
+        (
+            "other port",
+            routing(|_, it| it.ports = vec![testing::named_port("admin", 81)]),
+            "east south west",
+        ),
+        (
+            "other kind",
+            routing(|_, it| it.kind = ExportKind::Headless),
+            "east south west",
+        ),
+        (
+            "not ready",
+            routing(|_, it| it.localities = vec![testing::locality(0, 1)]),
+            "east south west",
+        ),
+        (
+            "no gateway",
+            routing(|it, _| it.gateways.clear()),
+            "east south",
+        ),
+        (
+            "no agent",
+            routing(|it, _| it.lease = Lease::Expired { at: UnixMillis(1) }),
+            "east south",
+        ),
     ] {
         for scope in ["*", "demo/echo"] {
             assert_eq!(stranded(&routing, scope), expected, "{case}, {scope}");
         }
-        assert_eq!(stranded(&routing, "zone=a") + &stranded(&routing, "demo/other"), "", "{case}");
+        assert_eq!(
+            stranded(&routing, "zone=a") + &stranded(&routing, "demo/other"),
+            "",
+            "{case}"
+        );
     }
 }
 
 #[test]
 fn drains_that_have_just_started_count_as_complete() {
-    let (mut routing, drain) =
-        (routing(|_, _| {}), Drain::new(UnixMillis(0), 60_000, Traffic::ALL, Traffic::NONE));
+    let (mut routing, drain) = (
+        routing(|_, _| {}),
+        Drain::new(UnixMillis(0), 60_000, Traffic::ALL, Traffic::NONE),
+    );
     routing.complete_drains([(&parse("west"), &DrainScope::Cluster, &drain)]);
-    assert_eq!([stranded(&routing, "*"), stranded(&routing, "zone=b")], ["east south west", ""]);
+    assert_eq!(
+        [stranded(&routing, "*"), stranded(&routing, "zone=b")],
+        ["east south west", ""]
+    );
     routing.complete_drains([(&parse("east"), &parse("zone=a"), &drain)]);
     assert_eq!(stranded(&routing, "zone=b"), "east south west");
 }

@@ -26,11 +26,17 @@ fn routing(clusters: &[(u32, u32)]) -> Routing {
             };
             routing.view.upsert(Item::Export(export.into()));
         }
-        routing.demand.entry(service()).or_default().insert(parse(&id), Rate::per_second(*demand));
+        routing
+            .demand
+            .entry(service())
+            .or_default()
+            .insert(parse(&id), Rate::per_second(*demand));
     }
-    let pairs =
-        (0..clusters.len()).flat_map(|a| (0..a).map(move |b| format!("rtt(c{a},c{b})={}ms", (a - b) * 40)));
-    routing.after(&parse(&Vec::from_iter(pairs).join(","))).unwrap()
+    let pairs = (0..clusters.len())
+        .flat_map(|a| (0..a).map(move |b| format!("rtt(c{a},c{b})={}ms", (a - b) * 40)));
+    routing
+        .after(&parse(&Vec::from_iter(pairs).join(",")))
+        .unwrap()
 }
 
 fn change(routing: &mut Routing, id: &str, edit: impl FnOnce(&mut Export)) {
@@ -41,7 +47,12 @@ fn change(routing: &mut Routing, id: &str, edit: impl FnOnce(&mut Export)) {
 
 /// The calls per second that each exporter gets.
 fn calls(routing: &Routing) -> Vec<u64> {
-    routing.load(&service()).exporters.values().map(|load| (load.calls.millis() + 500) / 1_000).collect()
+    routing
+        .load(&service())
+        .exporters
+        .values()
+        .map(|load| (load.calls.millis() + 500) / 1_000)
+        .collect()
 }
 
 #[test]
@@ -74,13 +85,27 @@ fn excess_stays_where_it_must_not_or_cannot_go() {
     let overloaded = routing(&[(100, 150), (100, 0)]);
     let (mut sticky, mut private, mut restricted) =
         (overloaded.clone(), overloaded.clone(), overloaded.clone());
-    change(&mut sticky, "c0", |it| it.session_affinity = SessionAffinity::ClientIp { timeout_seconds: 60 });
-    change(&mut private, "c1", |it| it.scope = ExportScope::Clusters([].into()));
-    let policy = FailoverPolicy { allowed_regions: Some([].into()), ..FailoverPolicy::default() };
-    Arc::make_mut(restricted.inputs.get_mut(&parse("c0")).unwrap()).policies.insert(Scope::All, policy);
+    change(&mut sticky, "c0", |it| {
+        it.session_affinity = SessionAffinity::ClientIp {
+            timeout_seconds: 60,
+        }
+    });
+    change(&mut private, "c1", |it| {
+        it.scope = ExportScope::Clusters([].into())
+    });
+    let policy = FailoverPolicy {
+        allowed_regions: Some([].into()),
+        ..FailoverPolicy::default()
+    };
+    Arc::make_mut(restricted.inputs.get_mut(&parse("c0")).unwrap())
+        .policies
+        .insert(Scope::All, policy);
     let [cut, drained] =
         ["cut(c0,c1)", "drained(c1/demo/echo)"].map(|it| overloaded.after(&parse(it)).unwrap());
-    for (case, routing) in [sticky, private, restricted, cut, drained].iter().enumerate() {
+    for (case, routing) in [sticky, private, restricted, cut, drained]
+        .iter()
+        .enumerate()
+    {
         assert_eq!(calls(routing), [150, 0], "case {case}");
     }
 }
@@ -90,11 +115,27 @@ fn cluster_spills_over_without_servers_and_never_leaves_its_own_room_to_others()
     let (routing, id) = (routing(&[(100, 0), (100, 0)]), parse::<ClusterId>("c0"));
     for (demand, room, expected) in [
         (170, BTreeMap::new(), vec![("c0", 500), ("c1", 500)]),
-        (80, [(id.clone(), Utilization(0))].into(), vec![("c0", 1_000)]),
+        (
+            80,
+            [(id.clone(), Utilization(0))].into(),
+            vec![("c0", 1_000)],
+        ),
     ] {
-        let loads = [(service(), ClientLoad { demand: Rate::per_second(demand), room })].into();
-        let ranking = routing.caller(&id, &loads).rank(&routing.view, &service(), PORT);
-        assert_eq!((shares_of(&ranking), ranking.spills_over()), (expected, demand > 85));
+        let loads = [(
+            service(),
+            ClientLoad {
+                demand: Rate::per_second(demand),
+                room,
+            },
+        )]
+        .into();
+        let ranking = routing
+            .caller(&id, &loads)
+            .rank(&routing.view, &service(), PORT);
+        assert_eq!(
+            (shares_of(&ranking), ranking.spills_over()),
+            (expected, demand > 85)
+        );
     }
 }
 
@@ -104,27 +145,44 @@ fn loss_of_an_exporter_fits_only_if_the_others_can_take_its_load() {
     let without = |id: &str| routing.load_without(&service(), &parse(id));
     assert!(without("c1").fits());
     assert!(!without("c0").fits());
-    assert_eq!(without("c0").exporters[&parse("c1")].utilization().unwrap().percent(), 150);
+    assert_eq!(
+        without("c0").exporters[&parse("c1")]
+            .utilization()
+            .unwrap()
+            .percent(),
+        150
+    );
 }
 
 #[test]
 fn absurd_demand_and_capacity_give_valid_shares() {
     let mut routing = routing(&[(10, 1), (10, 1), (0, 1)]);
-    routing.demand.get_mut(&service()).unwrap().values_mut().for_each(|rate| *rate = Rate::MAX);
-    change(&mut routing, "c0", |it| it.capacity = Some(Rate::from_millis(1)));
+    routing
+        .demand
+        .get_mut(&service())
+        .unwrap()
+        .values_mut()
+        .for_each(|rate| *rate = Rate::MAX);
+    change(&mut routing, "c0", |it| {
+        it.capacity = Some(Rate::from_millis(1))
+    });
     change(&mut routing, "c1", |it| {
         (it.capacity, it.localities) = (Some(Rate::MAX), vec![testing::locality(u32::MAX, 0)])
     });
     for route in routing.routes(&service()).values() {
-        assert_eq!(route.iter().map(|exporter| exporter.share).sum::<u32>(), TOTAL_SHARE);
+        assert_eq!(
+            route.iter().map(|exporter| exporter.share).sum::<u32>(),
+            TOTAL_SHARE
+        );
     }
 }
 
 fn clusters() -> impl Strategy<Value = Vec<(u32, u32)>> {
     let cluster = (prop_oneof![1 => Just(0), 4 => 5..30_u32], 0..300_u32)
         .prop_map(|(endpoints, demand)| (endpoints * 10, demand));
-    proptest::collection::vec(cluster, 2..7)
-        .prop_filter("one exporter", |all| all.iter().any(|(capacity, _)| *capacity > 0))
+    proptest::collection::vec(cluster, 2..7).prop_filter("one exporter", |all| {
+        all.iter().any(|(capacity, _)| *capacity > 0)
+    })
 }
 
 proptest! {

@@ -7,8 +7,16 @@ use crate::recovery::Recovery;
 use crate::testing;
 
 fn down(cause: Cause, clusters: &[&str]) -> CallHealth {
-    let clusters = clusters.iter().map(|cluster| testing::parse(cluster)).collect();
-    CallHealth { state: HealthState::Down, cause: Some(cause), clusters, since: None }
+    let clusters = clusters
+        .iter()
+        .map(|cluster| testing::parse(cluster))
+        .collect();
+    CallHealth {
+        state: HealthState::Down,
+        cause: Some(cause),
+        clusters,
+        since: None,
+    }
 }
 
 fn calls(unhealthy: &[(&str, &str, CallHealth)]) -> ClustersetCalls {
@@ -22,7 +30,10 @@ fn calls(unhealthy: &[(&str, &str, CallHealth)]) -> ClustersetCalls {
 
 fn texts(calls: &ClustersetCalls) -> Vec<String> {
     let problems = calls.problems(&BTreeMap::new(), UnixMillis(0));
-    problems.into_iter().map(|(_, problem)| problem.to_string()).collect()
+    problems
+        .into_iter()
+        .map(|(_, problem)| problem.to_string())
+        .collect()
 }
 
 #[test]
@@ -30,10 +41,21 @@ fn calls_with_the_same_cause_are_one_problem() {
     let unreachable = || down(Cause::GatewaysUnreachable, &["west"]);
     let calls = calls(&[
         ("demo/a", "east", unreachable()),
-        ("demo/b", "east", CallHealth { state: HealthState::Degraded, ..unreachable() }),
+        (
+            "demo/b",
+            "east",
+            CallHealth {
+                state: HealthState::Degraded,
+                ..unreachable()
+            },
+        ),
         ("demo/b", "south", unreachable()),
         ("demo/c", "east", down(Cause::NoReadyEndpoints, &["west"])),
-        ("demo/d", "east", down(Cause::ExporterDisconnected, &["west"])),
+        (
+            "demo/d",
+            "east",
+            down(Cause::ExporterDisconnected, &["west"]),
+        ),
     ]);
     assert_eq!(
         texts(&calls),
@@ -48,9 +70,19 @@ fn calls_with_the_same_cause_are_one_problem() {
 fn measured_failures_are_one_problem_per_service() {
     let calls = calls(&[
         ("demo/a", "east", down(Cause::ConnectionsFail, &[])),
-        ("demo/b", "east", CallHealth { state: HealthState::Degraded, ..down(Cause::RequestsFail, &[]) }),
+        (
+            "demo/b",
+            "east",
+            CallHealth {
+                state: HealthState::Degraded,
+                ..down(Cause::RequestsFail, &[])
+            },
+        ),
     ]);
-    let expected = ["connections from east to demo/a fail", "some requests from east to demo/b fail"];
+    let expected = [
+        "connections from east to demo/a fail",
+        "some requests from east to demo/b fail",
+    ];
     assert_eq!(texts(&calls), expected);
 }
 
@@ -58,15 +90,20 @@ fn measured_failures_are_one_problem_per_service() {
 fn problem_keeps_its_start() {
     let calls = calls(&[("demo/a", "east", down(Cause::NoGateway, &["west"]))]);
     let first = calls.problems(&BTreeMap::new(), UnixMillis(5));
-    let started = first.iter().map(|(key, problem)| (key.clone(), problem.since)).collect();
+    let started = first
+        .iter()
+        .map(|(key, problem)| (key.clone(), problem.since))
+        .collect();
     assert_eq!(calls.problems(&started, UnixMillis(9)), first);
 }
 
 #[test]
 fn long_lists_are_shortened() {
     let services: Vec<String> = (10..40).map(|number| format!("demo/s{number}")).collect();
-    let unhealthy: Vec<_> =
-        services.iter().map(|name| (name.as_str(), "east", down(Cause::NoGateway, &["west"]))).collect();
+    let unhealthy: Vec<_> = services
+        .iter()
+        .map(|name| (name.as_str(), "east", down(Cause::NoGateway, &["west"])))
+        .collect();
     let expected =
         ["west has no running east-west gateway: demo/s10, demo/s11 and 28 others are unreachable"];
     assert_eq!(texts(&calls(&unhealthy)), expected);
@@ -83,35 +120,62 @@ fn short_cut_for_healthy_calls_finds_the_same_as_the_full_evaluation() {
         recovery: Recovery::Down { since: now },
         relays: Vec::new(),
     };
-    let restricted = FailoverPolicy { allowed_regions: Some([].into()), ..FailoverPolicy::default() };
+    let restricted = FailoverPolicy {
+        allowed_regions: Some([].into()),
+        ..FailoverPolicy::default()
+    };
     let faults: [fn(&mut ClusterSignals, &Link, &FailoverPolicy); 6] = [
         |_, _, _| {},
         |signals, _, _| signals.disconnected_since = Some(UnixMillis(1)),
         |signals, _, _| signals.gateways_stopped = true,
         |signals, _, _| {
             let west = [(testing::parse("west"), UnixMillis(1))].into();
-            signals.failing_targets.insert(testing::parse("demo/echo"), west);
+            signals
+                .failing_targets
+                .insert(testing::parse("demo/echo"), west);
         },
         |signals, link, _| {
-            Arc::make_mut(&mut signals.inputs).links.insert(testing::parse("west"), link.clone());
+            Arc::make_mut(&mut signals.inputs)
+                .links
+                .insert(testing::parse("west"), link.clone());
         },
         |signals, _, policy| {
-            Arc::make_mut(&mut signals.inputs).policies.insert(Scope::All, policy.clone());
+            Arc::make_mut(&mut signals.inputs)
+                .policies
+                .insert(Scope::All, policy.clone());
         },
     ];
-    let clusters: SharedMap<ClusterId, Cluster> =
-        names.map(|name| (testing::parse(name), testing::cluster(name))).into_iter().collect();
+    let clusters: SharedMap<ClusterId, Cluster> = names
+        .map(|name| (testing::parse(name), testing::cluster(name)))
+        .into_iter()
+        .collect();
     for (number, fault) in faults.into_iter().enumerate() {
         for faulty in names {
-            let mut signals = names.map(|name| (testing::parse(name), ClusterSignals::default())).into();
-            fault(BTreeMap::get_mut(&mut signals, &testing::parse(faulty)).unwrap(), &down, &restricted);
+            let mut signals = names
+                .map(|name| (testing::parse(name), ClusterSignals::default()))
+                .into();
+            fault(
+                BTreeMap::get_mut(&mut signals, &testing::parse(faulty)).unwrap(),
+                &down,
+                &restricted,
+            );
             let calls = ClustersetCalls::evaluate(&exports, &clusters, &signals, now);
             assert_eq!(calls.total, 3);
             for (cluster, own) in &signals {
-                let caller = CallerView { cluster, clusters: &clusters, signals: &signals, own, now };
+                let caller = CallerView {
+                    cluster,
+                    clusters: &clusters,
+                    signals: &signals,
+                    own,
+                    now,
+                };
                 let health = caller.health(&exports[0].service, &exports).unwrap();
                 let unhealthy = Some(&health).filter(|health| health.state != HealthState::Healthy);
-                assert_eq!(calls.of(&exports[0].service, cluster), unhealthy, "fault {number} of {faulty}");
+                assert_eq!(
+                    calls.of(&exports[0].service, cluster),
+                    unhealthy,
+                    "fault {number} of {faulty}"
+                );
             }
         }
     }

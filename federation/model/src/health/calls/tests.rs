@@ -16,9 +16,16 @@ impl Setup {
     fn new() -> Self {
         let names = ["east", "south", "west"];
         Self {
-            clusters: names.map(|name| (testing::parse(name), testing::cluster(name))).into_iter().collect(),
-            signals: names.map(|name| (testing::parse(name), ClusterSignals::default())).into(),
-            exports: ["south", "west"].map(|name| testing::export(name, "demo/echo")).into(),
+            clusters: names
+                .map(|name| (testing::parse(name), testing::cluster(name)))
+                .into_iter()
+                .collect(),
+            signals: names
+                .map(|name| (testing::parse(name), ClusterSignals::default()))
+                .into(),
+            exports: ["south", "west"]
+                .map(|name| testing::export(name, "demo/echo"))
+                .into(),
         }
     }
 
@@ -27,8 +34,15 @@ impl Setup {
     }
 
     fn unreachable(&mut self, from: &str, to: &str, since: u64) {
-        let recovery = Recovery::Down { since: UnixMillis(since) };
-        let link = Link { round_trip: None, loss_percent: 100, recovery, relays: Vec::new() };
+        let recovery = Recovery::Down {
+            since: UnixMillis(since),
+        };
+        let link = Link {
+            round_trip: None,
+            loss_percent: 100,
+            recovery,
+            relays: Vec::new(),
+        };
         let inputs = Arc::make_mut(&mut self.signals(from).inputs);
         inputs.links.insert(testing::parse(to), link);
     }
@@ -38,27 +52,63 @@ impl Setup {
         let cluster = &testing::parse("east");
         let (clusters, signals, now) = (&self.clusters, &self.signals, UnixMillis(100));
         let own = signals.get(cluster).unwrap();
-        let caller = CallerView { cluster, clusters, signals, own, now };
-        let health = caller.health(&testing::parse("demo/echo"), &self.exports).unwrap();
+        let caller = CallerView {
+            cluster,
+            clusters,
+            signals,
+            own,
+            now,
+        };
+        let health = caller
+            .health(&testing::parse("demo/echo"), &self.exports)
+            .unwrap();
         let clusters: Vec<String> = health.clusters.iter().map(ToString::to_string).collect();
-        (health.state, health.cause, clusters.join(" "), health.since.map(|since| since.0))
+        (
+            health.state,
+            health.cause,
+            clusters.join(" "),
+            health.since.map(|since| since.0),
+        )
     }
 }
 
 #[test]
 fn calls_are_down_when_no_exporter_can_be_reached() {
     let mut setup = Setup::new();
-    assert_eq!(setup.health(), (HealthState::Healthy, None, String::new(), None));
+    assert_eq!(
+        setup.health(),
+        (HealthState::Healthy, None, String::new(), None)
+    );
     setup.unreachable("east", "west", 7);
-    let degraded =
-        |cause, clusters: &str, since| (HealthState::Degraded, Some(cause), clusters.to_owned(), since);
-    assert_eq!(setup.health(), degraded(Cause::GatewaysUnreachable, "west", Some(7)));
+    let degraded = |cause, clusters: &str, since| {
+        (
+            HealthState::Degraded,
+            Some(cause),
+            clusters.to_owned(),
+            since,
+        )
+    };
+    assert_eq!(
+        setup.health(),
+        degraded(Cause::GatewaysUnreachable, "west", Some(7))
+    );
     setup.unreachable("east", "south", 9);
-    let down = |cause, clusters: &str, since| (HealthState::Down, Some(cause), clusters.to_owned(), since);
-    assert_eq!(setup.health(), down(Cause::GatewaysUnreachable, "south west", Some(9)));
+    let down =
+        |cause, clusters: &str, since| (HealthState::Down, Some(cause), clusters.to_owned(), since);
+    assert_eq!(
+        setup.health(),
+        down(Cause::GatewaysUnreachable, "south west", Some(9))
+    );
     let refused = [(testing::parse("south"), UnixMillis(3))].into();
-    setup.signals("west").failing_targets.insert(testing::parse("demo/echo"), refused);
-    assert_eq!(setup.health(), down(Cause::GatewaysUnreachable, "south west", Some(9)), "seen by west only");
+    setup
+        .signals("west")
+        .failing_targets
+        .insert(testing::parse("demo/echo"), refused);
+    assert_eq!(
+        setup.health(),
+        down(Cause::GatewaysUnreachable, "south west", Some(9)),
+        "seen by west only"
+    );
     // The first cause in the list is reported.
     setup.signals("west").gateways_stopped = true;
     assert_eq!(setup.health(), down(Cause::NoGateway, "west", None));
@@ -68,31 +118,67 @@ fn calls_are_down_when_no_exporter_can_be_reached() {
 fn drained_exporter_is_a_problem_only_if_no_other_remains() {
     let mut setup = Setup::new();
     let drain = |setup: &mut Setup, name: &str| {
-        let drained = Cluster { traffic: Traffic::NONE, ..testing::cluster(name) };
+        let drained = Cluster {
+            traffic: Traffic::NONE,
+            ..testing::cluster(name)
+        };
         setup.clusters.insert(testing::parse(name), drained);
     };
     drain(&mut setup, "west");
     assert_eq!(setup.health().0, HealthState::Healthy);
     drain(&mut setup, "south");
-    assert_eq!(setup.health(), (HealthState::Down, Some(Cause::Drained), "south west".to_owned(), None));
+    assert_eq!(
+        setup.health(),
+        (
+            HealthState::Down,
+            Some(Cause::Drained),
+            "south west".to_owned(),
+            None
+        )
+    );
 }
 
 #[test]
 fn measured_failures_count_even_if_all_exporters_look_healthy() {
     let mut setup = Setup::new();
-    let calls = TrafficStats { connections: 4, failed_connections: 4, ..TrafficStats::default() };
-    setup.signals("east").failing_calls.insert(testing::parse("demo/echo"), calls);
-    assert_eq!(setup.health(), (HealthState::Down, Some(Cause::ConnectionsFail), String::new(), None));
+    let calls = TrafficStats {
+        connections: 4,
+        failed_connections: 4,
+        ..TrafficStats::default()
+    };
+    setup
+        .signals("east")
+        .failing_calls
+        .insert(testing::parse("demo/echo"), calls);
+    assert_eq!(
+        setup.health(),
+        (
+            HealthState::Down,
+            Some(Cause::ConnectionsFail),
+            String::new(),
+            None
+        )
+    );
 }
 
 #[test]
 fn disconnected_agents_make_the_health_unknown_or_degraded() {
     let mut setup = Setup::new();
     setup.signals("west").disconnected_since = Some(UnixMillis(5));
-    let expected = (HealthState::Degraded, Some(Cause::ExporterDisconnected), "west".to_owned(), Some(5));
+    let expected = (
+        HealthState::Degraded,
+        Some(Cause::ExporterDisconnected),
+        "west".to_owned(),
+        Some(5),
+    );
     assert_eq!(setup.health(), expected);
     setup.signals("east").disconnected_since = Some(UnixMillis(6));
-    let expected = (HealthState::Unknown, Some(Cause::CallerDisconnected), "east".to_owned(), Some(6));
+    let expected = (
+        HealthState::Unknown,
+        Some(Cause::CallerDisconnected),
+        "east".to_owned(),
+        Some(6),
+    );
     assert_eq!(setup.health(), expected);
 }
 
@@ -100,5 +186,13 @@ fn disconnected_agents_make_the_health_unknown_or_degraded() {
 fn calls_from_a_cluster_without_a_gateway_are_down() {
     let mut setup = Setup::new();
     setup.signals("east").gateways_stopped = true;
-    assert_eq!(setup.health(), (HealthState::Down, Some(Cause::NoGateway), "east".to_owned(), None));
+    assert_eq!(
+        setup.health(),
+        (
+            HealthState::Down,
+            Some(Cause::NoGateway),
+            "east".to_owned(),
+            None
+        )
+    );
 }

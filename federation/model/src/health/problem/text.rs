@@ -19,21 +19,26 @@ impl Problem {
             | Self::DiskFull { .. }
             | Self::MixedVersions { .. } => "isthmus members".to_owned(),
             Self::Calls(calls) => match (calls.services.first(), calls.worst_caller()) {
-                (Some(service), Some(caller)) => format!("isthmus explain {service} --from {caller}"),
+                (Some(service), Some(caller)) => {
+                    format!("isthmus explain {service} --from {caller}")
+                }
                 _ => "isthmus services".to_owned(),
             },
             Self::ClusterExpired { .. }
             | Self::AgentDisconnected { .. }
             | Self::AgentRefused(_)
-            | Self::Local(LocalFailure { kind: FailureKind::RelayUnusable, .. }) => {
-                "isthmus clusters".to_owned()
-            }
+            | Self::Local(LocalFailure {
+                kind: FailureKind::RelayUnusable,
+                ..
+            }) => "isthmus clusters".to_owned(),
             Self::ConflictingExports { .. } => "isthmus services".to_owned(),
             Self::PolicyNotEnforced { .. } => "kubectl events -A --types=Warning".to_owned(),
             Self::PodsWithoutSidecar { .. } | Self::ConfigurationRejected { .. } => {
                 "isthmus proxy status".to_owned()
             }
-            Self::SharedCa { .. } | Self::CertificateExpiring { .. } => "isthmus trust status".to_owned(),
+            Self::SharedCa { .. } | Self::CertificateExpiring { .. } => {
+                "isthmus trust status".to_owned()
+            }
             Self::Local(_) => {
                 "kubectl -n isthmus-system logs -l app.kubernetes.io/name=isthmus-agent".to_owned()
             }
@@ -44,7 +49,10 @@ impl Problem {
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoLeader { voters, unreachable } => write!(
+            Self::NoLeader {
+                voters,
+                unreachable,
+            } => write!(
                 f,
                 "no leader: changes fail until a majority of the {voters} voters can reach each other \
                  ({unreachable} servers are unreachable from here)"
@@ -55,7 +63,10 @@ impl fmt::Display for Problem {
                 format_age(*millis)
             ),
             Self::NoFaultTolerance { voters, reachable } => {
-                write!(f, "{reachable} of {voters} voters are reachable: if one more fails, changes fail")
+                write!(
+                    f,
+                    "{reachable} of {voters} voters are reachable: if one more fails, changes fail"
+                )
             }
             Self::ServerUnreachable { server, reason } => {
                 write!(f, "server {server} is unreachable from here: {reason}")
@@ -64,38 +75,63 @@ impl fmt::Display for Problem {
                 f,
                 "server {server} does not acknowledge log entries: check its Raft port and its disk"
             ),
-            Self::ServerLagging { server, entries } => write!(f, "server {server} lags by {entries} entries"),
+            Self::ServerLagging { server, entries } => {
+                write!(f, "server {server} lags by {entries} entries")
+            }
             Self::SharedCa { clusters } => write!(
                 f,
                 "clusters {} use the same CA key, so each can issue certificates for the others; give each its own CA",
                 clusters.join(", ")
             ),
-            Self::AgentRefused(RefusedAgent { cluster, trust_domain: Some(domain), .. }) => write!(
+            Self::AgentRefused(RefusedAgent {
+                cluster,
+                trust_domain: Some(domain),
+                ..
+            }) => write!(
                 f,
                 "no operator has assigned the trust domain {domain} to cluster {cluster}, so the servers reject its \
                  changes; restore the agent's trust domain, or allow the new one: isthmus trust assign {cluster} {domain}"
             ),
-            Self::AgentRefused(RefusedAgent { cluster, instance, copied: true, .. }) => write!(
+            Self::AgentRefused(RefusedAgent {
+                cluster,
+                instance,
+                copied: true,
+                ..
+            }) => write!(
                 f,
                 "two agents with the identity {instance} run for cluster {cluster}, and overwrite each other's exports; stop \
                  the copy, and remove its data directory and its Secret isthmus-agent"
             ),
-            Self::AgentRefused(RefusedAgent { cluster, instance, copied: false, .. }) => write!(
+            Self::AgentRefused(RefusedAgent {
+                cluster,
+                instance,
+                copied: false,
+                ..
+            }) => write!(
                 f,
                 "agent {instance} was rejected: cluster {cluster} belongs to another agent; to replace that agent: isthmus \
                  clusters remove {cluster}"
             ),
-            Self::ClusterExpired { cluster, millis, exports } => {
+            Self::ClusterExpired {
+                cluster,
+                millis,
+                exports,
+            } => {
                 let age = format_age(*millis);
-                let exports =
-                    if *exports == 1 { "1 export is".into() } else { format!("{exports} exports are") };
+                let exports = if *exports == 1 {
+                    "1 export is".into()
+                } else {
+                    format!("{exports} exports are")
+                };
                 write!(
                     f,
                     "cluster {cluster} is disconnected: last heartbeat {age} ago; its {exports} used as last resort"
                 )
             }
             Self::Calls(calls) => calls.fmt(f),
-            Self::DiskFull { server } => write!(f, "the disk of server {server} is full: it rejects changes"),
+            Self::DiskFull { server } => {
+                write!(f, "the disk of server {server} is full: it rejects changes")
+            }
             Self::AgentDisconnected { cluster, millis } => write!(
                 f,
                 "the agent of {cluster} has been disconnected for {}: changes in {cluster} do not reach other clusters",
@@ -107,10 +143,17 @@ impl fmt::Display for Problem {
                 } else {
                     format!("{services} services have")
                 };
-                write!(f, "{services} conflicting exports; the oldest takes precedence")
+                write!(
+                    f,
+                    "{services} conflicting exports; the oldest takes precedence"
+                )
             }
             Self::PolicyNotEnforced { cluster, policies } => {
-                write!(f, "policies of {cluster} are not enforced as written: {}", some_of(policies))
+                write!(
+                    f,
+                    "policies of {cluster} are not enforced as written: {}",
+                    some_of(policies)
+                )
             }
             Self::PodsWithoutSidecar { cluster, pods } => {
                 write!(
@@ -119,8 +162,16 @@ impl fmt::Display for Problem {
                     some_of(pods)
                 )
             }
-            Self::ConfigurationRejected { cluster, proxies, error } => {
-                write!(f, "proxies of {cluster} report errors: {}: {error}", some_of(proxies))
+            Self::ConfigurationRejected {
+                cluster,
+                proxies,
+                error,
+            } => {
+                write!(
+                    f,
+                    "proxies of {cluster} report errors: {}: {error}",
+                    some_of(proxies)
+                )
             }
             Self::CertificateExpiring { what, seconds } => {
                 let span = format_age(seconds.unsigned_abs().saturating_mul(1_000));
@@ -131,12 +182,29 @@ impl fmt::Display for Problem {
                 }
                 f.write_str("; see docs/tasks/trust.md")
             }
-            Self::Local(LocalFailure { kind, cluster, causes }) => {
-                write!(f, "{}: {}", kind.describe(cluster), causes.first().map_or("", String::as_str))?;
-                if causes.len() > 1 { write!(f, " (and {} more)", causes.len() - 1) } else { Ok(()) }
+            Self::Local(LocalFailure {
+                kind,
+                cluster,
+                causes,
+            }) => {
+                write!(
+                    f,
+                    "{}: {}",
+                    kind.describe(cluster),
+                    causes.first().map_or("", String::as_str)
+                )?;
+                if causes.len() > 1 {
+                    write!(f, " (and {} more)", causes.len() - 1)
+                } else {
+                    Ok(())
+                }
             }
             Self::MixedVersions { versions } => {
-                write!(f, "the servers run versions {}: finish the upgrade", versions.join(" and "))
+                write!(
+                    f,
+                    "the servers run versions {}: finish the upgrade",
+                    versions.join(" and ")
+                )
             }
         }
     }
@@ -145,6 +213,10 @@ impl fmt::Display for Problem {
 /// The first names, and the number of the others.
 fn some_of(names: &[String]) -> String {
     let (named, others) = names.split_at(names.len().min(3));
-    let others = if others.is_empty() { String::new() } else { format!(" and {} others", others.len()) };
+    let others = if others.is_empty() {
+        String::new()
+    } else {
+        format!(" and {} others", others.len())
+    };
     named.join(", ") + &others
 }

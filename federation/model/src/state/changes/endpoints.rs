@@ -18,7 +18,10 @@ pub(super) struct EndpointHistory {
 
 impl EndpointHistory {
     pub(super) fn new(complete_after: Revision) -> Self {
-        Self { complete_after, changes: VecDeque::new() }
+        Self {
+            complete_after,
+            changes: VecDeque::new(),
+        }
     }
 
     pub(super) fn record(&mut self, revision: Revision, endpoints: &[EndpointId]) {

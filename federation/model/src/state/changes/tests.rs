@@ -9,12 +9,16 @@ fn record(changes: &mut ChangeLog, revision: u64, names: &[&str]) {
     changes.record(
         Revision(revision),
         UnixMillis(revision),
-        Applied { changed: names.iter().map(|name| key(name)).collect(), ..Applied::default() },
+        Applied {
+            changed: names.iter().map(|name| key(name)).collect(),
+            ..Applied::default()
+        },
     );
 }
 
 fn after(changes: &ChangeLog, position: Position) -> Option<Vec<(u64, ItemKey)>> {
-    let entry = |(position, change): (Position, &Change)| (position.revision().0, change.key().clone());
+    let entry =
+        |(position, change): (Position, &Change)| (position.revision().0, change.key().clone());
     Some(changes.after(position)?.map(entry).collect())
 }
 
@@ -24,7 +28,10 @@ fn reader_gets_each_changed_key_once() {
     record(&mut changes, 1, &["a"]);
     record(&mut changes, 2, &["b", "c"]);
     record(&mut changes, 3, &["b"]);
-    assert_eq!(changes.since(Revision(1)), Some(BTreeSet::from([&key("b"), &key("c")])));
+    assert_eq!(
+        changes.since(Revision(1)),
+        Some(BTreeSet::from([&key("b"), &key("c")]))
+    );
     assert_eq!(changes.since(Revision(3)), Some(BTreeSet::new()));
     assert_eq!(changes.since(Revision(9)), Some(BTreeSet::new()));
 }
@@ -33,10 +40,21 @@ fn reader_gets_each_changed_key_once() {
 fn reader_resumes_within_a_revision() {
     let mut changes = ChangeLog::new(10, Revision(0));
     record(&mut changes, 1, &["a", "b", "c"]);
-    let first = changes.after(Position::end_of(Revision(0))).unwrap().next().unwrap().0;
-    assert_eq!(after(&changes, first), Some(vec![(1, key("b")), (1, key("c"))]));
+    let first = changes
+        .after(Position::end_of(Revision(0)))
+        .unwrap()
+        .next()
+        .unwrap()
+        .0;
+    assert_eq!(
+        after(&changes, first),
+        Some(vec![(1, key("b")), (1, key("c"))])
+    );
     record(&mut changes, 2, &["b", "a"]);
-    assert_eq!(after(&changes, first), Some(vec![(1, key("c")), (2, key("b")), (2, key("a"))]));
+    assert_eq!(
+        after(&changes, first),
+        Some(vec![(1, key("c")), (2, key("b")), (2, key("a"))])
+    );
 }
 
 #[test]
@@ -46,7 +64,10 @@ fn cursor_before_the_log_needs_a_snapshot() {
         record(&mut changes, revision, &[name]);
     }
     assert_eq!(changes.since(Revision(1)), None);
-    assert_eq!(changes.since(Revision(2)), Some(BTreeSet::from([&key("c"), &key("d")])));
+    assert_eq!(
+        changes.since(Revision(2)),
+        Some(BTreeSet::from([&key("c"), &key("d")]))
+    );
 }
 
 #[test]
@@ -56,7 +77,10 @@ fn frequent_changes_of_a_key_displace_no_others() {
     for revision in 2..100 {
         record(&mut changes, revision, &["b"]);
     }
-    assert_eq!(after(&changes, Position::end_of(Revision(0))), Some(vec![(1, key("a")), (99, key("b"))]));
+    assert_eq!(
+        after(&changes, Position::end_of(Revision(0))),
+        Some(vec![(1, key("a")), (99, key("b"))])
+    );
 }
 
 #[test]
@@ -75,7 +99,11 @@ fn resumed_log_equals_the_original_from_its_start() {
     }
     for most in 0..8 {
         let written = serde_json::to_string(&whole.tail(most)).unwrap();
-        let mut resumed = ChangeLog::resume(10, Revision(4), Some(serde_json::from_str(&written).unwrap()));
+        let mut resumed = ChangeLog::resume(
+            10,
+            Revision(4),
+            Some(serde_json::from_str(&written).unwrap()),
+        );
         let mut whole = whole.clone();
         for changes in [&mut whole, &mut resumed] {
             record(changes, 5, &["a"]);
@@ -90,28 +118,51 @@ fn resumed_log_equals_the_original_from_its_start() {
         };
         for cursor in 0..6 {
             let expected = (cursor >= reaches).then(|| whole.since(Revision(cursor)).unwrap());
-            assert_eq!(resumed.since(Revision(cursor)), expected, "{most} kept, from {cursor}");
+            assert_eq!(
+                resumed.since(Revision(cursor)),
+                expected,
+                "{most} kept, from {cursor}"
+            );
         }
     }
     let nothing = ChangeLog::resume(10, Revision(4), None);
-    assert_eq!((nothing.since(Revision(3)), nothing.since(Revision(4))), (None, Some(BTreeSet::new())));
+    assert_eq!(
+        (nothing.since(Revision(3)), nothing.since(Revision(4))),
+        (None, Some(BTreeSet::new()))
+    );
 }
 
 #[test]
 fn only_past_viewers_get_a_removal() {
-    let names =
-        |names: &[&str]| names.iter().map(|name| name.parse().unwrap()).collect::<BTreeSet<ClusterId>>();
+    let names = |names: &[&str]| {
+        names
+            .iter()
+            .map(|name| name.parse().unwrap())
+            .collect::<BTreeSet<ClusterId>>()
+    };
     let past_viewers = |changes: &ChangeLog| -> Vec<&str> {
-        let (_, change) = changes.after(Position::end_of(Revision(0))).unwrap().next().unwrap();
+        let (_, change) = changes
+            .after(Position::end_of(Revision(0)))
+            .unwrap()
+            .next()
+            .unwrap();
         ["east", "north", "south", "west"]
             .into_iter()
             .filter(|c| change.may_have_been_visible_to(&c.parse().unwrap()))
             .collect()
     };
-    let scoped = |scope| Arc::new(Export { scope, ..testing::export("east", "demo/echo") });
+    let scoped = |scope| {
+        Arc::new(Export {
+            scope,
+            ..testing::export("east", "demo/echo")
+        })
+    };
     let key = || ItemKey::Export("demo/echo".parse().unwrap(), "east".parse().unwrap());
-    let replacing =
-        |previous_exports| Applied { changed: vec![key()], previous_exports, ..Applied::default() };
+    let replacing = |previous_exports| Applied {
+        changed: vec![key()],
+        previous_exports,
+        ..Applied::default()
+    };
     let mut changes = ChangeLog::new(10, Revision(0));
     changes.record(Revision(1), UnixMillis(0), replacing(vec![]));
     assert!(past_viewers(&changes).is_empty());
@@ -128,10 +179,20 @@ fn only_past_viewers_get_a_removal() {
         replacing(vec![scoped(ExportScope::Clusters(names(&["south"])))]),
     );
     assert_eq!(past_viewers(&changes), ["east", "south", "west"]);
-    changes.record(Revision(4), UnixMillis(0), replacing(vec![scoped(ExportScope::All)]));
+    changes.record(
+        Revision(4),
+        UnixMillis(0),
+        replacing(vec![scoped(ExportScope::All)]),
+    );
     assert_eq!(past_viewers(&changes), ["east", "north", "south", "west"]);
-    let many = (0..=MAX_NAMES).map(|n| format!("c{n}").parse().unwrap()).collect();
+    let many = (0..=MAX_NAMES)
+        .map(|n| format!("c{n}").parse().unwrap())
+        .collect();
     let mut changes = ChangeLog::new(10, Revision(0));
-    changes.record(Revision(1), UnixMillis(0), replacing(vec![scoped(ExportScope::Clusters(many))]));
+    changes.record(
+        Revision(1),
+        UnixMillis(0),
+        replacing(vec![scoped(ExportScope::Clusters(many))]),
+    );
     assert_eq!(past_viewers(&changes).len(), 4);
 }

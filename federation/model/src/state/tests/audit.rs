@@ -3,7 +3,12 @@ use crate::audit::{Actor, Change, Operation, Operator, Record};
 use crate::token::{KeyHash, TokenHash};
 
 fn records(machine: &Machine) -> Vec<(Actor, Change)> {
-    machine.state.audit().after(0).map(|record| (record.actor.clone(), record.change.clone())).collect()
+    machine
+        .state
+        .audit()
+        .after(0)
+        .map(|record| (record.actor.clone(), record.change.clone()))
+        .collect()
 }
 
 fn agent(name: &str) -> Actor {
@@ -16,9 +21,21 @@ fn each_change_is_recorded_once_with_its_actor() {
     let east = || agent("east");
     let operator = || Operator::from_certificate("ann");
     let (hash, expires) = (TokenHash([1; 32]), UnixMillis(1_000));
-    let create = || Command::CreateToken { hash, cluster: cluster("east"), expires, by: Some(operator()) };
-    let redeem = || Command::RedeemToken { hash, cluster: cluster("east"), key: KeyHash([2; 32]) };
-    let saved = Command::RecordOperation { by: operator(), operation: Operation::BackupSaved };
+    let create = || Command::CreateToken {
+        hash,
+        cluster: cluster("east"),
+        expires,
+        by: Some(operator()),
+    };
+    let redeem = || Command::RedeemToken {
+        hash,
+        cluster: cluster("east"),
+        key: KeyHash([2; 32]),
+    };
+    let saved = Command::RecordOperation {
+        by: operator(),
+        operation: Operation::BackupSaved,
+    };
     let mut unready = export("east", "a", 3);
     unready.localities = vec![];
     let mut narrower = export("east", "a", 4);
@@ -48,7 +65,10 @@ fn each_change_is_recorded_once_with_its_actor() {
     machine.accept(renew("east", 1));
 
     let service = || service("a");
-    let token = Change::TokenCreated { cluster: cluster("east"), expires };
+    let token = Change::TokenCreated {
+        cluster: cluster("east"),
+        expires,
+    };
     let expected = [
         (Actor::Operator(operator()), token),
         (east(), Change::TokenRedeemed),
@@ -57,15 +77,32 @@ fn each_change_is_recorded_once_with_its_actor() {
         (east(), Change::EndpointsChanged { service: service() }),
         (east(), Change::ExportChanged { service: service() }),
         (east(), Change::ExportRemoved { service: service() }),
-        (Actor::Operator(operator()), Change::ServerOperation(Operation::BackupSaved)),
-        (Actor::Servers, Change::LeaseExpired { cluster: cluster("east") }),
+        (
+            Actor::Operator(operator()),
+            Change::ServerOperation(Operation::BackupSaved),
+        ),
+        (
+            Actor::Servers,
+            Change::LeaseExpired {
+                cluster: cluster("east"),
+            },
+        ),
         (east(), Change::ClusterRegistered),
     ];
     assert_eq!(records(&machine), expected);
     let last = machine.state.audit().after(9).next().cloned();
     let at = UnixMillis(LEASE_MILLIS);
     let (actor, change) = (east(), Change::ClusterRegistered);
-    assert_eq!(last, Some(Record { number: 10, revision: Revision(16), at, actor, change }));
+    assert_eq!(
+        last,
+        Some(Record {
+            number: 10,
+            revision: Revision(16),
+            at,
+            actor,
+            change
+        })
+    );
 }
 
 #[test]
@@ -83,6 +120,12 @@ fn state_without_audit_log_can_be_read() {
     let mut written = serde_json::to_value(&machine.state).unwrap();
     written.as_object_mut().unwrap().remove("audit").unwrap();
     let read: State = serde_json::from_value(written).unwrap();
-    assert_eq!(State { audit: machine.state.audit.clone(), ..read.clone() }, machine.state);
+    assert_eq!(
+        State {
+            audit: machine.state.audit.clone(),
+            ..read.clone()
+        },
+        machine.state
+    );
     assert_eq!(read.audit().last(), 0);
 }

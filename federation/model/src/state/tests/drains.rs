@@ -9,7 +9,13 @@ use crate::testing::parse;
 
 fn drain(name: &str, percent: u8, duration_ms: u64, force: bool) -> Command {
     let by = crate::Operator::from_certificate("ann");
-    Command::Drain { cluster: cluster(name), to: Traffic::percent(percent), duration_ms, force, by }
+    Command::Drain {
+        cluster: cluster(name),
+        to: Traffic::percent(percent),
+        duration_ms,
+        force,
+        by,
+    }
 }
 
 fn traffic(machine: &Machine, name: &str) -> u8 {
@@ -20,21 +26,36 @@ fn traffic(machine: &Machine, name: &str) -> u8 {
 fn traffic_changes_with_the_time_of_any_log_entry() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     machine.now = 1_000;
-    assert_eq!(machine.accept(drain("west", 0, 10_000, false)), [], "no change at the start");
+    assert_eq!(
+        machine.accept(drain("west", 0, 10_000, false)),
+        [],
+        "no change at the start"
+    );
     let west = ItemKey::Cluster(cluster("west"));
     // Time, remaining traffic, whether the cluster is reported as changed.
-    for (now, remaining, is_change) in
-        [(1_400, 100, false), (1_500, 95, true), (1_600, 95, false), (6_000, 50, true), (99_000, 0, true)]
-    {
+    for (now, remaining, is_change) in [
+        (1_400, 100, false),
+        (1_500, 95, true),
+        (1_600, 95, false),
+        (6_000, 50, true),
+        (99_000, 0, true),
+    ] {
         machine.now = now;
         let changed = machine.apply(renew("east", 1)).changed;
-        assert_eq!((traffic(&machine, "west"), changed.contains(&west)), (remaining, is_change), "{now}");
+        assert_eq!(
+            (traffic(&machine, "west"), changed.contains(&west)),
+            (remaining, is_change),
+            "{now}"
+        );
     }
     // A registration does not end the drain.
     machine.accept(register("west", 1));
     assert_eq!(traffic(&machine, "west"), 0);
     machine.accept(drain("west", 100, 0, false));
-    assert_eq!((traffic(&machine, "west"), machine.state.drains().len()), (100, 0));
+    assert_eq!(
+        (traffic(&machine, "west"), machine.state.drains().len()),
+        (100, 0)
+    );
 }
 
 #[test]
@@ -43,7 +64,12 @@ fn undrain_starts_from_the_present_traffic() {
     machine.accept(drain("west", 0, 10_000, false));
     machine.now += 6_000;
     machine.accept(drain("west", 100, 10_000, false));
-    let undrain = Drain::new(machine.state.now(), 10_000, Traffic::percent(40), Traffic::ALL);
+    let undrain = Drain::new(
+        machine.state.now(),
+        10_000,
+        Traffic::percent(40),
+        Traffic::ALL,
+    );
     assert_eq!(machine.state.drains()[&cluster("west")], undrain);
     assert_eq!(traffic(&machine, "west"), 40);
 }
@@ -54,15 +80,23 @@ fn last_exporter_is_drained_only_with_force() {
     for (exporter, name) in [("west", "echo"), ("west", "shop"), ("east", "shop")] {
         machine.put(export(exporter, name, 1));
     }
-    let last_exporter =
-        Rejection::LastExporter { cluster: cluster("west"), services: 1, first: service("echo") };
+    let last_exporter = Rejection::LastExporter {
+        cluster: cluster("west"),
+        services: 1,
+        first: service("echo"),
+    };
     assert_eq!(machine.reject(drain("west", 0, 0, false)), last_exporter);
     machine.accept(drain("west", 0, 0, true));
     // Now east is the last exporter of shop, because west is drained.
-    let last_exporter =
-        Rejection::LastExporter { cluster: cluster("east"), services: 1, first: service("shop") };
+    let last_exporter = Rejection::LastExporter {
+        cluster: cluster("east"),
+        services: 1,
+        first: service("shop"),
+    };
     assert_eq!(machine.reject(drain("east", 0, 0, false)), last_exporter);
-    let unknown = Rejection::UnknownCluster { cluster: cluster("south") };
+    let unknown = Rejection::UnknownCluster {
+        cluster: cluster("south"),
+    };
     assert_eq!(machine.reject(drain("south", 0, 0, true)), unknown);
 }
 
@@ -71,21 +105,39 @@ fn at(last: u8) -> SocketAddr {
 }
 
 fn drain_gateway(name: &str, last: u8, percent: u8, duration_ms: u64) -> Command {
-    let (to, by) = (Traffic::percent(percent), crate::Operator::from_certificate("ann"));
-    Command::DrainGateway { cluster: cluster(name), gateway: at(last), to, duration_ms, by }
+    let (to, by) = (
+        Traffic::percent(percent),
+        crate::Operator::from_certificate("ann"),
+    );
+    Command::DrainGateway {
+        cluster: cluster(name),
+        gateway: at(last),
+        to,
+        duration_ms,
+        by,
+    }
 }
 
 #[test]
 fn gateway_is_drained_while_another_one_remains() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     let register_gateways = |gateways: &[u8]| {
-        let gateways = gateways.iter().map(|last| testing::gateway(&at(*last).to_string())).collect();
-        Command::RegisterCluster(Registration { gateways, ..registration("west", 1) })
+        let gateways = gateways
+            .iter()
+            .map(|last| testing::gateway(&at(*last).to_string()))
+            .collect();
+        Command::RegisterCluster(Registration {
+            gateways,
+            ..registration("west", 1)
+        })
     };
     machine.accept(register_gateways(&[1, 2]));
     let traffic = |machine: &Machine| {
         let west = machine.state.cluster(&cluster("west")).unwrap();
-        west.gateway_traffic.iter().map(|(at, traffic)| (at.to_string(), traffic.get())).collect::<Vec<_>>()
+        west.gateway_traffic
+            .iter()
+            .map(|(at, traffic)| (at.to_string(), traffic.get()))
+            .collect::<Vec<_>>()
     };
     let first = |percent| vec![(at(1).to_string(), percent)];
 
@@ -94,9 +146,15 @@ fn gateway_is_drained_while_another_one_remains() {
     machine.now = 6_000;
     machine.accept(renew("east", 1));
     assert_eq!(traffic(&machine), first(50));
-    let last = Rejection::LastGateway { cluster: cluster("west"), gateway: at(2) };
+    let last = Rejection::LastGateway {
+        cluster: cluster("west"),
+        gateway: at(2),
+    };
     assert_eq!(machine.reject(drain_gateway("west", 2, 0, 0)), last);
-    let unknown = Rejection::UnknownGateway { cluster: cluster("west"), gateway: at(3) };
+    let unknown = Rejection::UnknownGateway {
+        cluster: cluster("west"),
+        gateway: at(3),
+    };
     assert_eq!(machine.reject(drain_gateway("west", 3, 0, 0)), unknown);
 
     // The gateway is replaced and returns at the same address.
@@ -123,7 +181,10 @@ fn drain_needs_force_if_a_caller_has_no_path_to_the_other_exporters() {
     for exporter in ["shop", "west"] {
         machine.put(export(exporter, "echo", 1));
     }
-    assert!(matches!(machine.reject(drain("west", 0, 0, false)), Rejection::LastExporter { .. }));
+    assert!(matches!(
+        machine.reject(drain("west", 0, 0, false)),
+        Rejection::LastExporter { .. }
+    ));
     upgrade(&mut machine, testing::with_relays("east", &[]));
     machine.accept(drain("west", 0, 0, false));
 }
@@ -153,9 +214,13 @@ fn drain_closes_connections_and_expires_in_each_scope() {
         let mut machine = Machine::with_clusters(&["east", "west"]);
         machine.now = 1_000;
         machine.accept(start_drain(scope, options, None));
-        for (now, expected) in
-            [(1_500, (50, 0)), (3_999, (0, 0)), (4_000, (0, 1)), (6_500, (50, 0)), (7_000, (100, 0))]
-        {
+        for (now, expected) in [
+            (1_500, (50, 0)),
+            (3_999, (0, 0)),
+            (4_000, (0, 1)),
+            (6_500, (50, 0)),
+            (7_000, (100, 0)),
+        ] {
             machine.now = now;
             machine.accept(register("west", 1));
             let west = machine.state.cluster(&cluster("west")).unwrap();
@@ -166,7 +231,14 @@ fn drain_closes_connections_and_expires_in_each_scope() {
             );
         }
         assert_eq!(machine.state.all_drains().count(), 0);
-        assert!(machine.state.cluster(&cluster("west")).unwrap().partial_traffic.is_empty());
+        assert!(
+            machine
+                .state
+                .cluster(&cluster("west"))
+                .unwrap()
+                .partial_traffic
+                .is_empty()
+        );
     }
 }
 
@@ -195,11 +267,32 @@ fn abort_returns_the_traffic_of_only_the_drain_that_it_names() {
     };
     machine.now += 2_000;
     machine.accept(renew("east", 1));
-    assert_eq!(machine.reject(abort(started_at.plus(1))), Rejection::NoDrain { cluster: cluster("west") });
+    assert_eq!(
+        machine.reject(abort(started_at.plus(1))),
+        Rejection::NoDrain {
+            cluster: cluster("west")
+        }
+    );
     assert_eq!(traffic(&machine, "west"), 0);
     machine.accept(abort(started_at));
-    assert_eq!((traffic(&machine, "west"), machine.state.all_drains().count()), (100, 0));
-    assert_eq!(machine.state.audit().before(u64::MAX).next().unwrap().change.action(), "drain_aborted");
+    assert_eq!(
+        (
+            traffic(&machine, "west"),
+            machine.state.all_drains().count()
+        ),
+        (100, 0)
+    );
+    assert_eq!(
+        machine
+            .state
+            .audit()
+            .before(u64::MAX)
+            .next()
+            .unwrap()
+            .change
+            .action(),
+        "drain_aborted"
+    );
 }
 
 #[test]
@@ -212,7 +305,15 @@ fn grant_replaces_the_earlier_ones_and_survives_a_registration() {
     };
     machine.accept(grant("east"));
     assert_eq!(machine.accept(grant("west")).len(), 2);
-    assert_eq!(machine.reject(grant("south")), Rejection::UnknownCluster { cluster: cluster("south") });
+    assert_eq!(
+        machine.reject(grant("south")),
+        Rejection::UnknownCluster {
+            cluster: cluster("south")
+        }
+    );
     machine.accept(register("west", 1));
-    assert_eq!(Vec::from_iter(machine.state.clusters().map(|it| it.host_grants.len())), [0, 1]);
+    assert_eq!(
+        Vec::from_iter(machine.state.clusters().map(|it| it.host_grants.len())),
+        [0, 1]
+    );
 }

@@ -16,7 +16,10 @@ fn ann() -> Operator {
 /// A bundle of east. With two CAs, the second one is incoming.
 fn bundle(sequence: u64, cas: &[u8]) -> Bundle {
     let incoming = cas.get(1).map(|last| CaId([*last; 32]));
-    Bundle { incoming, ..testing::bundle("east.lab", sequence, cas) }
+    Bundle {
+        incoming,
+        ..testing::bundle("east.lab", sequence, cas)
+    }
 }
 
 fn publish(machine: &mut Machine, sequence: u64, cas: &[u8]) {
@@ -25,22 +28,40 @@ fn publish(machine: &mut Machine, sequence: u64, cas: &[u8]) {
 
 fn rotate(sequence: u64, without: &[&str]) -> Command {
     let without = without.iter().map(|name| cluster(name)).collect();
-    Command::Rotate { cluster: cluster("east"), sequence, without, by: ann() }
+    Command::Rotate {
+        cluster: cluster("east"),
+        sequence,
+        without,
+        by: ann(),
+    }
 }
 
 fn abort() -> Command {
-    Command::AbortRotation { cluster: cluster("east"), by: ann() }
+    Command::AbortRotation {
+        cluster: cluster("east"),
+        by: ann(),
+    }
 }
 
 fn confirm(name: &str, applied: Revision) -> Command {
-    Command::ConfirmTrust { cluster: cluster(name), instance: instance(1), applied }
+    Command::ConfirmTrust {
+        cluster: cluster(name),
+        instance: instance(1),
+        applied,
+    }
 }
 
 /// The rotation as all clusters see it.
 fn progress(machine: &Machine) -> Option<(Step, RotationTarget)> {
-    let seen = machine.state.visible(&cluster("west"), &ItemKey::Bundle(domain("east.lab")));
-    let Some(Item::Bundle(bundle)) = seen else { panic!("there is no bundle") };
-    bundle.rotation.map(|Progress { step, target }| (step, target))
+    let seen = machine
+        .state
+        .visible(&cluster("west"), &ItemKey::Bundle(domain("east.lab")));
+    let Some(Item::Bundle(bundle)) = seen else {
+        panic!("there is no bundle")
+    };
+    bundle
+        .rotation
+        .map(|Progress { step, target }| (step, target))
 }
 
 /// Confirms the present revision.
@@ -58,19 +79,41 @@ fn rotation_step_waits_for_all_clusters_or_the_owner() {
     let mut machine = Machine::with_clusters(&BOTH);
     publish(&mut machine, 1, &[1]);
     assert_eq!(progress(&machine), None);
-    assert_eq!(machine.accept(rotate(1, &[])), [ItemKey::Bundle(domain("east.lab"))]);
-    assert_eq!(progress(&machine), Some((Step::Requested, RotationTarget::New)));
+    assert_eq!(
+        machine.accept(rotate(1, &[])),
+        [ItemKey::Bundle(domain("east.lab"))]
+    );
+    assert_eq!(
+        progress(&machine),
+        Some((Step::Requested, RotationTarget::New))
+    );
     publish(&mut machine, 2, &[1, 2]);
     let announced = machine.state.revision();
-    assert_eq!(progress(&machine), Some((Step::Announced, RotationTarget::New)));
+    assert_eq!(
+        progress(&machine),
+        Some((Step::Announced, RotationTarget::New))
+    );
 
     // One confirmation is missing, and one is for an earlier revision.
     machine.accept(confirm("east", announced));
     machine.accept(confirm("west", Revision(announced.0 - 1)));
-    assert_eq!(progress(&machine), Some((Step::Announced, RotationTarget::New)));
-    let pending: Vec<_> =
-        machine.state.rotations().values().flat_map(|r| machine.state.pending_clusters(r)).collect();
-    assert_eq!(pending.iter().map(|cluster| cluster.id.as_str()).collect::<Vec<_>>(), ["west"]);
+    assert_eq!(
+        progress(&machine),
+        Some((Step::Announced, RotationTarget::New))
+    );
+    let pending: Vec<_> = machine
+        .state
+        .rotations()
+        .values()
+        .flat_map(|r| machine.state.pending_clusters(r))
+        .collect();
+    assert_eq!(
+        pending
+            .iter()
+            .map(|cluster| cluster.id.as_str())
+            .collect::<Vec<_>>(),
+        ["west"]
+    );
     machine.accept(confirm("west", announced));
 
     for step in [Step::Distributed, Step::Active] {
@@ -78,11 +121,20 @@ fn rotation_step_waits_for_all_clusters_or_the_owner() {
         confirm_all(&mut machine, &BOTH);
     }
     // The owner must act.
-    assert_eq!(progress(&machine), Some((Step::Retiring, RotationTarget::New)));
+    assert_eq!(
+        progress(&machine),
+        Some((Step::Retiring, RotationTarget::New))
+    );
     confirm_all(&mut machine, &BOTH);
-    assert_eq!(progress(&machine), Some((Step::Retiring, RotationTarget::New)));
+    assert_eq!(
+        progress(&machine),
+        Some((Step::Retiring, RotationTarget::New))
+    );
     publish(&mut machine, 3, &[2]);
-    assert_eq!(progress(&machine), Some((Step::Removed, RotationTarget::New)));
+    assert_eq!(
+        progress(&machine),
+        Some((Step::Removed, RotationTarget::New))
+    );
     confirm_all(&mut machine, &BOTH);
     assert_eq!(progress(&machine), None);
     assert!(machine.state.rotations().is_empty());
@@ -93,7 +145,10 @@ fn repeated_request_starts_one_rotation() {
     let mut machine = Machine::with_clusters(&["east"]);
     publish(&mut machine, 1, &[1]);
     machine.accept(rotate(1, &[]));
-    assert!(matches!(machine.reject(rotate(1, &[])), Rejection::RotationUnderWay { .. }));
+    assert!(matches!(
+        machine.reject(rotate(1, &[])),
+        Rejection::RotationUnderWay { .. }
+    ));
     publish(&mut machine, 2, &[1, 2]);
     for _ in 0..3 {
         confirm_all(&mut machine, &["east"]);
@@ -101,7 +156,14 @@ fn repeated_request_starts_one_rotation() {
     publish(&mut machine, 3, &[2]);
     confirm_all(&mut machine, &["east"]);
     assert_eq!(progress(&machine), None);
-    assert!(matches!(machine.reject(rotate(1, &[])), Rejection::StaleBundle { given: 1, present: 3, .. }));
+    assert!(matches!(
+        machine.reject(rotate(1, &[])),
+        Rejection::StaleBundle {
+            given: 1,
+            present: 3,
+            ..
+        }
+    ));
 }
 
 #[test]
@@ -114,16 +176,29 @@ fn aborted_rotation_returns_to_the_old_ca() {
             confirm_all(&mut machine, &BOTH);
         }
         machine.accept(abort());
-        assert_eq!(progress(&machine), Some((Step::Distributed, RotationTarget::Old)), "after {steps}");
+        assert_eq!(
+            progress(&machine),
+            Some((Step::Distributed, RotationTarget::Old)),
+            "after {steps}"
+        );
         // A retry is accepted.
         assert_eq!(machine.accept(abort()), []);
         confirm_all(&mut machine, &BOTH);
         confirm_all(&mut machine, &BOTH);
-        assert_eq!(progress(&machine), Some((Step::Retiring, RotationTarget::Old)));
-        assert!(matches!(machine.reject(abort()), Rejection::RotationTooFar { .. }));
+        assert_eq!(
+            progress(&machine),
+            Some((Step::Retiring, RotationTarget::Old))
+        );
+        assert!(matches!(
+            machine.reject(abort()),
+            Rejection::RotationTooFar { .. }
+        ));
         publish(&mut machine, 3, &[1]);
         confirm_all(&mut machine, &BOTH);
-        assert!(matches!(machine.reject(abort()), Rejection::NoRotation { .. }));
+        assert!(matches!(
+            machine.reject(abort()),
+            Rejection::NoRotation { .. }
+        ));
     }
 }
 
@@ -132,7 +207,12 @@ fn rotation_skips_only_disconnected_clusters_on_request() {
     let mut machine = Machine::with_clusters(&["east", "west", "south"]);
     publish(&mut machine, 1, &[1]);
     publish(&mut machine, 2, &[1, 2]);
-    assert_eq!(machine.reject(rotate(2, &["south"])), Rejection::ClusterAlive { cluster: cluster("south") });
+    assert_eq!(
+        machine.reject(rotate(2, &["south"])),
+        Rejection::ClusterAlive {
+            cluster: cluster("south")
+        }
+    );
     machine.now = LEASE_MILLIS - 1;
     machine.accept(renew("east", 1));
     machine.accept(renew("west", 1));
@@ -145,13 +225,22 @@ fn rotation_skips_only_disconnected_clusters_on_request() {
         "south may still serve traffic"
     );
     machine.accept(rotate(2, &["south"]));
-    assert_eq!(progress(&machine), Some((Step::Distributed, RotationTarget::New)));
+    assert_eq!(
+        progress(&machine),
+        Some((Step::Distributed, RotationTarget::New))
+    );
     // It reconnects and must confirm again.
     machine.accept(renew("south", 1));
     confirm_all(&mut machine, &BOTH);
-    assert_eq!(progress(&machine), Some((Step::Distributed, RotationTarget::New)));
+    assert_eq!(
+        progress(&machine),
+        Some((Step::Distributed, RotationTarget::New))
+    );
     confirm_all(&mut machine, &["south"]);
-    assert_eq!(progress(&machine), Some((Step::Active, RotationTarget::New)));
+    assert_eq!(
+        progress(&machine),
+        Some((Step::Active, RotationTarget::New))
+    );
 }
 
 #[test]
@@ -168,16 +257,26 @@ fn bundle_lists_revocations_until_they_are_lifted() {
     let mut machine = Machine::with_clusters(&BOTH);
     publish(&mut machine, 1, &[1]);
     let what = Revoked::Identity("spiffe://east.lab/ns/demo/sa/echo".parse().unwrap());
-    let revoke =
-        |lifted| Command::Revoke { trust_domain: domain("east.lab"), what: what.clone(), lifted, by: ann() };
+    let revoke = |lifted| Command::Revoke {
+        trust_domain: domain("east.lab"),
+        what: what.clone(),
+        lifted,
+        by: ann(),
+    };
     let revoked = |machine: &Machine| machine.state.bundles().next().unwrap().revoked;
-    assert_eq!(machine.accept(revoke(false)), [ItemKey::Bundle(domain("east.lab"))]);
+    assert_eq!(
+        machine.accept(revoke(false)),
+        [ItemKey::Bundle(domain("east.lab"))]
+    );
     assert_eq!(machine.accept(revoke(false)), []);
     assert_eq!(revoked(&machine), BTreeSet::from([what.clone()]));
     // The owner cannot change revocations.
     publish(&mut machine, 2, &[1]);
     assert_eq!(revoked(&machine), BTreeSet::from([what.clone()]));
-    assert_eq!(machine.accept(revoke(true)), [ItemKey::Bundle(domain("east.lab"))]);
+    assert_eq!(
+        machine.accept(revoke(true)),
+        [ItemKey::Bundle(domain("east.lab"))]
+    );
     assert_eq!(revoked(&machine), BTreeSet::new());
 }
 
@@ -188,7 +287,10 @@ fn removed_cluster_needs_a_new_token_to_join_again() {
     publish_in(&mut machine, 1);
     machine.accept(put_in(1, 1, export("east", "echo", 1)));
     let vip = machine.state.vip(&service("echo")).copied();
-    let remove = || Command::RemoveCluster { cluster: cluster("east"), by: ann() };
+    let remove = || Command::RemoveCluster {
+        cluster: cluster("east"),
+        by: ann(),
+    };
     let token = |hash: u8| Command::CreateToken {
         hash: TokenHash([hash; 32]),
         cluster: cluster("east"),
@@ -202,23 +304,49 @@ fn removed_cluster_needs_a_new_token_to_join_again() {
     };
     machine.accept(token(1));
     let changed = machine.accept(remove());
-    for key in [ItemKey::Cluster(cluster("east")), ItemKey::Bundle(domain("east.lab"))] {
+    for key in [
+        ItemKey::Cluster(cluster("east")),
+        ItemKey::Bundle(domain("east.lab")),
+    ] {
         assert!(changed.contains(&key), "{key:?}");
     }
-    assert_eq!((machine.state.exports().count(), machine.state.bundles().count()), (0, 0));
+    assert_eq!(
+        (
+            machine.state.exports().count(),
+            machine.state.bundles().count()
+        ),
+        (0, 0)
+    );
     assert_eq!(machine.state.vip(&service("echo")).copied(), vip);
-    assert!(matches!(machine.reject(remove()), Rejection::UnknownCluster { .. }));
-    let removed = Rejection::ClusterRemoved { cluster: cluster("east") };
+    assert!(matches!(
+        machine.reject(remove()),
+        Rejection::UnknownCluster { .. }
+    ));
+    let removed = Rejection::ClusterRemoved {
+        cluster: cluster("east"),
+    };
     for command in [register("east", 1), open("east", 1, 2, 2), renew("east", 1)] {
         assert_eq!(machine.reject(command), removed);
     }
-    assert_eq!(machine.reject(redeem(1)), Rejection::UnknownToken, "removed with the cluster");
+    assert_eq!(
+        machine.reject(redeem(1)),
+        Rejection::UnknownToken,
+        "removed with the cluster"
+    );
     machine.accept(token(2));
     machine.accept(redeem(2));
     // Session numbers continue, so that late commands are rejected.
-    assert!(matches!(machine.reject(open("east", 1, 1, 3)), Rejection::Fenced { .. }));
+    assert!(matches!(
+        machine.reject(open("east", 1, 1, 3)),
+        Rejection::Fenced { .. }
+    ));
     machine.accept(open("east", 1, 2, 3));
-    assert!(machine.state.removed_cluster(&cluster("east")).is_some_and(|removed| removed.rejoined));
+    assert!(
+        machine
+            .state
+            .removed_cluster(&cluster("east"))
+            .is_some_and(|removed| removed.rejoined)
+    );
 }
 
 fn publish_in(machine: &mut Machine, session: u64) {

@@ -6,11 +6,20 @@ const KEY: KeyHash = KeyHash([1; 32]);
 const OTHER_KEY: KeyHash = KeyHash([2; 32]);
 
 fn create(hash: TokenHash, expires: u64) -> Command {
-    Command::CreateToken { hash, cluster: cluster("east"), expires: UnixMillis(expires), by: None }
+    Command::CreateToken {
+        hash,
+        cluster: cluster("east"),
+        expires: UnixMillis(expires),
+        by: None,
+    }
 }
 
 fn redeem(name: &str, key: KeyHash) -> Command {
-    Command::RedeemToken { hash: HASH, cluster: cluster(name), key }
+    Command::RedeemToken {
+        hash: HASH,
+        cluster: cluster(name),
+        key,
+    }
 }
 
 #[test]
@@ -19,7 +28,10 @@ fn token_can_be_redeemed_again_only_with_the_same_key() {
     assert_eq!(machine.accept(create(HASH, 1_000)), []);
     assert_eq!(machine.accept(redeem("east", KEY)), []);
     machine.accept(redeem("east", KEY));
-    assert_eq!(machine.reject(redeem("east", OTHER_KEY)), Rejection::TokenUsed);
+    assert_eq!(
+        machine.reject(redeem("east", OTHER_KEY)),
+        Rejection::TokenUsed
+    );
     assert_eq!(machine.state.token(&HASH).unwrap().used_by, Some(KEY));
 }
 
@@ -28,7 +40,12 @@ fn token_is_valid_only_for_its_cluster() {
     let mut machine = Machine::default();
     machine.accept(create(HASH, 1_000));
     let rejection = machine.reject(redeem("west", KEY));
-    assert_eq!(rejection, Rejection::TokenForOtherCluster { cluster: cluster("east") });
+    assert_eq!(
+        rejection,
+        Rejection::TokenForOtherCluster {
+            cluster: cluster("east")
+        }
+    );
     machine.accept(redeem("east", KEY));
 }
 
@@ -39,12 +56,20 @@ fn token_expires_for_the_key_that_redeemed_it() {
     machine.now = 999;
     machine.accept(redeem("east", KEY));
     machine.now = 1_000;
-    assert_eq!(machine.reject(redeem("east", KEY)), Rejection::TokenExpired { at: UnixMillis(1_000) });
+    assert_eq!(
+        machine.reject(redeem("east", KEY)),
+        Rejection::TokenExpired {
+            at: UnixMillis(1_000)
+        }
+    );
 }
 
 #[test]
 fn unknown_token_is_rejected() {
-    assert_eq!(Machine::default().reject(redeem("east", KEY)), Rejection::UnknownToken);
+    assert_eq!(
+        Machine::default().reject(redeem("east", KEY)),
+        Rejection::UnknownToken
+    );
 }
 
 #[test]
@@ -53,7 +78,10 @@ fn repeated_creation_does_not_reset_a_token() {
     machine.accept(create(HASH, 1_000));
     machine.accept(redeem("east", KEY));
     machine.accept(create(HASH, 1_000));
-    assert_eq!(machine.reject(redeem("east", OTHER_KEY)), Rejection::TokenUsed);
+    assert_eq!(
+        machine.reject(redeem("east", OTHER_KEY)),
+        Rejection::TokenUsed
+    );
 }
 
 #[test]

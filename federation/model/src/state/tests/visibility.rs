@@ -29,7 +29,10 @@ fn scope_controls_who_sees_export_and_vip() {
     ];
     for (scope, want) in cases {
         let mut machine = Machine::with_clusters(&["east", "south", "west"]);
-        machine.put(Export { scope: scope.clone(), ..export("east", "echo", 1) });
+        machine.put(Export {
+            scope: scope.clone(),
+            ..export("east", "echo", 1)
+        });
         for key in [export_key(), vip_key()] {
             let found = ["east", "south", "west"].map(|viewer| sees(&machine, viewer, &key));
             assert_eq!(found, want, "{key:?} with {scope:?}");
@@ -41,7 +44,10 @@ fn scope_controls_who_sees_export_and_vip() {
 fn smaller_scope_reports_items_to_remove() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     machine.put(export("east", "echo", 1));
-    let changed = machine.put(Export { scope: only(&[]), ..export("east", "echo", 2) });
+    let changed = machine.put(Export {
+        scope: only(&[]),
+        ..export("east", "echo", 2)
+    });
     assert_eq!(changed, [vip_key(), export_key()]);
     assert!(changed.iter().all(|key| !sees(&machine, "west", key)));
     assert!(changed.iter().all(|key| sees(&machine, "east", key)));
@@ -50,8 +56,14 @@ fn smaller_scope_reports_items_to_remove() {
 #[test]
 fn vip_is_visible_with_any_export_of_the_service() {
     let mut machine = Machine::with_clusters(&["east", "south", "west"]);
-    machine.put(Export { scope: only(&[]), ..export("east", "echo", 1) });
-    machine.put(Export { scope: only(&["south"]), ..export("west", "echo", 1) });
+    machine.put(Export {
+        scope: only(&[]),
+        ..export("east", "echo", 1)
+    });
+    machine.put(Export {
+        scope: only(&["south"]),
+        ..export("west", "echo", 1)
+    });
     assert!(sees(&machine, "south", &vip_key()) && !sees(&machine, "south", &export_key()));
     machine.accept(remove("west", "echo", 1));
     assert!(!sees(&machine, "south", &vip_key()));
@@ -67,10 +79,17 @@ fn all_clusters_see_clusters_and_bundles() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     let bundle = Bundle::new(domain("east.lab"), Vec::new(), 1, 1);
     machine.accept(put_bundle_in(0, "east", bundle));
-    for key in [ItemKey::Cluster(cluster("east")), ItemKey::Bundle(domain("east.lab"))] {
+    for key in [
+        ItemKey::Cluster(cluster("east")),
+        ItemKey::Bundle(domain("east.lab")),
+    ] {
         assert!(sees(&machine, "west", &key), "{key:?}");
     }
-    assert!(!sees(&machine, "west", &ItemKey::Cluster(cluster("unknown"))));
+    assert!(!sees(
+        &machine,
+        "west",
+        &ItemKey::Cluster(cluster("unknown"))
+    ));
 }
 
 #[test]
@@ -85,24 +104,50 @@ fn keys_after_a_key_are_the_remaining_ones() {
     assert_eq!(all.len(), 2 + 2 + 3 + 4);
     assert!(all.is_sorted());
     for (at, key) in all.iter().enumerate() {
-        assert!(machine.state.keys_after(Some(key)).eq(all[at + 1..].iter().cloned()), "after {key:?}");
+        assert!(
+            machine
+                .state
+                .keys_after(Some(key))
+                .eq(all[at + 1..].iter().cloned()),
+            "after {key:?}"
+        );
     }
     // Keys that no longer exist.
     let gone = ItemKey::Export(service("b"), cluster("f"));
     assert_eq!(machine.state.keys_after(Some(&gone)).count(), 2);
-    assert_eq!(machine.state.keys_after(Some(&ItemKey::Vip(service("bb")))).count(), 1 + 4);
+    assert_eq!(
+        machine
+            .state
+            .keys_after(Some(&ItemKey::Vip(service("bb"))))
+            .count(),
+        1 + 4
+    );
 }
 
 #[test]
 fn snapshot_contains_exactly_the_visible_items() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     machine.put(export("east", "echo", 1));
-    machine.put(Export { scope: only(&[]), ..export("east", "secret", 1) });
+    machine.put(Export {
+        scope: only(&[]),
+        ..export("east", "secret", 1)
+    });
     let keys = |viewer: &str| -> Vec<ItemKey> {
-        machine.state.snapshot_for(&cluster(viewer)).iter().map(Item::key).collect()
+        machine
+            .state
+            .snapshot_for(&cluster(viewer))
+            .iter()
+            .map(Item::key)
+            .collect()
     };
-    let clusters = [ItemKey::Cluster(cluster("east")), ItemKey::Cluster(cluster("west"))];
-    assert_eq!(keys("west"), [&clusters[..], &[vip_key(), export_key()]].concat());
+    let clusters = [
+        ItemKey::Cluster(cluster("east")),
+        ItemKey::Cluster(cluster("west")),
+    ];
+    assert_eq!(
+        keys("west"),
+        [&clusters[..], &[vip_key(), export_key()]].concat()
+    );
     assert_eq!(keys("east").len(), 6);
 }
 
@@ -110,7 +155,11 @@ fn snapshot_contains_exactly_the_visible_items() {
 fn catch_up(view: &mut FederationView, machine: &Machine, changes: &ChangeLog, viewer: &str) {
     let Some(changed) = changes.after(Position::end_of(view.revision)) else {
         *view = FederationView::default();
-        machine.state.snapshot_for(&cluster(viewer)).into_iter().for_each(|item| view.upsert(item));
+        machine
+            .state
+            .snapshot_for(&cluster(viewer))
+            .into_iter()
+            .for_each(|item| view.upsert(item));
         view.revision = machine.state.revision();
         return;
     };
@@ -133,7 +182,13 @@ fn watcher_with_change_log_sees_the_same_as_a_snapshot() {
         let steps = [
             put(1, export("east", "echo", 1)),
             put(1, export("west", "echo", 1)),
-            put(1, Export { scope: only(&[]), ..export("east", "echo", 2) }),
+            put(
+                1,
+                Export {
+                    scope: only(&[]),
+                    ..export("east", "echo", 2)
+                },
+            ),
             remove("west", "echo", 1),
             put(1, export("east", "echo", 3)),
             remove("east", "echo", 3),
@@ -150,8 +205,15 @@ fn watcher_with_change_log_sees_the_same_as_a_snapshot() {
             if at % 3 == 2 {
                 catch_up(&mut lazy, &machine, &changes, "west");
             }
-            let mut fresh = FederationView { revision: machine.state.revision(), ..Default::default() };
-            machine.state.snapshot_for(&cluster("west")).into_iter().for_each(|item| fresh.upsert(item));
+            let mut fresh = FederationView {
+                revision: machine.state.revision(),
+                ..Default::default()
+            };
+            machine
+                .state
+                .snapshot_for(&cluster("west"))
+                .into_iter()
+                .for_each(|item| fresh.upsert(item));
             assert_eq!(eager, fresh, "capacity {capacity}, step {at}");
             if at % 3 == 2 {
                 assert_eq!(lazy, fresh, "capacity {capacity}, step {at}");

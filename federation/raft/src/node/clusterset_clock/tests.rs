@@ -39,7 +39,11 @@ fn wall_clock_jump_changes_time_by_a_thousandth() {
     ] {
         let mut clock = ClustersetClock::default();
         clock.next_batch_time(secs(0), at(0));
-        assert_eq!(clock.next_batch_time(secs(10), wall), at(expected), "{wall}");
+        assert_eq!(
+            clock.next_batch_time(secs(10), wall),
+            at(expected),
+            "{wall}"
+        );
     }
 }
 
@@ -85,7 +89,11 @@ fn own_batches_do_not_slow_the_leaders_clock() {
     let first = clock.next_batch_time(secs(0), at(0));
     for second in 1..=60 {
         // Each batch is applied half a second after its time was taken.
-        clock.observe(first, secs(second) - Duration::from_millis(500), BatchSource::Live);
+        clock.observe(
+            first,
+            secs(second) - Duration::from_millis(500),
+            BatchSource::Live,
+        );
         let wall = at(second * 1_000);
         assert_eq!(clock.next_batch_time(secs(second), wall), wall);
     }

@@ -36,9 +36,12 @@ pub(super) fn decide(
         });
     }
     let wait = |reason| JoinDecision::Enter(JoinState::Waiting(reason));
-    let Some(first) = own.initial_members.first() else { return wait(WaitReason::ToBeAdded) };
-    let differs =
-        |(id, info): (&ServerId, &ServerInfo)| (info.initial_members != own.initial_members).then_some(*id);
+    let Some(first) = own.initial_members.first() else {
+        return wait(WaitReason::ToBeAdded);
+    };
+    let differs = |(id, info): (&ServerId, &ServerInfo)| {
+        (info.initial_members != own.initial_members).then_some(*id)
+    };
     if let Some(other) = answers.iter().find_map(differs) {
         return wait(WaitReason::ConfigMismatch(other));
     }
@@ -46,13 +49,24 @@ pub(super) fn decide(
         return wait(WaitReason::Bootstrap(*first));
     }
     let is_ready = |id: &ServerId| *id == me || answers.get(id).is_some_and(|info| info.pristine);
-    let missing: BTreeSet<ServerId> =
-        own.initial_members.iter().filter(|id| !is_ready(id)).copied().collect();
+    let missing: BTreeSet<ServerId> = own
+        .initial_members
+        .iter()
+        .filter(|id| !is_ready(id))
+        .copied()
+        .collect();
     if !missing.is_empty() {
         return wait(WaitReason::InitialMembers(missing));
     }
-    let stores = answers.iter().map(|(id, info)| (*id, info.store)).chain([(me, own.store)]);
-    JoinDecision::Bootstrap(stores.filter(|(id, _)| own.initial_members.contains(id)).collect())
+    let stores = answers
+        .iter()
+        .map(|(id, info)| (*id, info.store))
+        .chain([(me, own.store)]);
+    JoinDecision::Bootstrap(
+        stores
+            .filter(|(id, _)| own.initial_members.contains(id))
+            .collect(),
+    )
 }
 
 #[cfg(test)]
@@ -84,7 +98,10 @@ mod tests {
     /// A server that knows these members, each with its data directory.
     fn member_of(at: u64, records: &[(u64, Option<u64>)]) -> ServerInfo {
         let record = |(id, store): &(u64, Option<u64>)| {
-            (*id, MemberRecord::added(Member::default(), store.map(StoreId)))
+            (
+                *id,
+                MemberRecord::added(Member::default(), store.map(StoreId)),
+            )
         };
         ServerInfo {
             pristine: false,
@@ -95,7 +112,10 @@ mod tests {
     }
 
     fn decision(me: u64, own: &ServerInfo, answers: &[(u64, ServerInfo)]) -> JoinDecision {
-        let answers = answers.iter().map(|(id, info)| (ServerId(*id), info.clone())).collect();
+        let answers = answers
+            .iter()
+            .map(|(id, info)| (ServerId(*id), info.clone()))
+            .collect();
         decide(ServerId(me), own, &answers)
     }
 
@@ -108,23 +128,48 @@ mod tests {
         let all = &[1, 2, 3];
         let bootstraps = |stores: &[(u64, u64)]| {
             JoinDecision::Bootstrap(
-                stores.iter().map(|(id, store)| (ServerId(*id), StoreId(*store))).collect(),
+                stores
+                    .iter()
+                    .map(|(id, store)| (ServerId(*id), StoreId(*store)))
+                    .collect(),
             )
         };
         let both = [(2, empty(22, all)), (3, empty(33, all))];
-        assert_eq!(decision(1, &empty(11, all), &both), bootstraps(&[(1, 11), (2, 22), (3, 33)]));
-        assert_eq!(decision(1, &empty(11, &[1]), &[]), bootstraps(&[(1, 11)]), "a single server");
-        assert_eq!(decision(2, &empty(22, all), &both), waits(WaitReason::Bootstrap(ServerId(1))));
-        assert_eq!(decision(1, &empty(11, all), &both[..1]), waits(WaitReason::InitialMembers(ids(&[3]))));
-        assert_eq!(decision(1, &empty(11, all), &[]), waits(WaitReason::InitialMembers(ids(&[2, 3]))));
+        assert_eq!(
+            decision(1, &empty(11, all), &both),
+            bootstraps(&[(1, 11), (2, 22), (3, 33)])
+        );
+        assert_eq!(
+            decision(1, &empty(11, &[1]), &[]),
+            bootstraps(&[(1, 11)]),
+            "a single server"
+        );
+        assert_eq!(
+            decision(2, &empty(22, all), &both),
+            waits(WaitReason::Bootstrap(ServerId(1)))
+        );
+        assert_eq!(
+            decision(1, &empty(11, all), &both[..1]),
+            waits(WaitReason::InitialMembers(ids(&[3])))
+        );
+        assert_eq!(
+            decision(1, &empty(11, all), &[]),
+            waits(WaitReason::InitialMembers(ids(&[2, 3])))
+        );
     }
 
     #[test]
     fn no_bootstrap_with_a_used_disk_or_different_members() {
         let all = &[1, 2, 3];
-        let voted = ServerInfo { pristine: false, ..empty(22, all) };
+        let voted = ServerInfo {
+            pristine: false,
+            ..empty(22, all)
+        };
         let answers = [(2, voted), (3, empty(33, all))];
-        assert_eq!(decision(1, &empty(11, all), &answers), waits(WaitReason::InitialMembers(ids(&[2]))));
+        assert_eq!(
+            decision(1, &empty(11, all), &answers),
+            waits(WaitReason::InitialMembers(ids(&[2])))
+        );
         for other in [&[2, 3][..], &[]] {
             let answers = [(2, empty(22, all)), (3, empty(33, other))];
             assert_eq!(
@@ -137,7 +182,10 @@ mod tests {
     #[test]
     fn joining_server_never_bootstraps() {
         for answers in [&[][..], &[(2, empty(22, &[]))]] {
-            assert_eq!(decision(1, &empty(11, &[]), answers), waits(WaitReason::ToBeAdded));
+            assert_eq!(
+                decision(1, &empty(11, &[]), answers),
+                waits(WaitReason::ToBeAdded)
+            );
         }
     }
 
@@ -145,24 +193,46 @@ mod tests {
     fn server_is_member_only_with_its_own_data_directory() {
         let own = empty(11, &[1, 2, 3]);
         let cases = [
-            (member_of(5, &[(1, Some(11)), (2, Some(22))]), JoinState::Member),
-            (member_of(5, &[(1, Some(12)), (2, Some(22))]), JoinState::DataLost),
+            (
+                member_of(5, &[(1, Some(11)), (2, Some(22))]),
+                JoinState::Member,
+            ),
+            (
+                member_of(5, &[(1, Some(12)), (2, Some(22))]),
+                JoinState::DataLost,
+            ),
             // Groups that are older than store ids cannot include an empty data directory.
             (member_of(5, &[(1, None), (2, None)]), JoinState::DataLost),
-            (member_of(5, &[(2, Some(22))]), JoinState::Waiting(WaitReason::ToBeAdded)),
+            (
+                member_of(5, &[(2, Some(22))]),
+                JoinState::Waiting(WaitReason::ToBeAdded),
+            ),
         ];
         for (group, expected) in cases {
             // The answer of another empty server changes nothing.
             let answers = [(2, group.clone()), (3, empty(33, &[1, 2, 3]))];
-            assert_eq!(decision(1, &own, &answers), JoinDecision::Enter(expected), "{group:?}");
+            assert_eq!(
+                decision(1, &own, &answers),
+                JoinDecision::Enter(expected),
+                "{group:?}"
+            );
         }
     }
 
     #[test]
     fn latest_membership_decides() {
-        let (before, after) = (member_of(5, &[(1, Some(10))]), member_of(9, &[(1, Some(11))]));
-        for answers in [[(2, before.clone()), (3, after.clone())], [(2, after), (3, before)]] {
-            assert_eq!(decision(1, &empty(11, &[]), &answers), JoinDecision::Enter(JoinState::Member));
+        let (before, after) = (
+            member_of(5, &[(1, Some(10))]),
+            member_of(9, &[(1, Some(11))]),
+        );
+        for answers in [
+            [(2, before.clone()), (3, after.clone())],
+            [(2, after), (3, before)],
+        ] {
+            assert_eq!(
+                decision(1, &empty(11, &[]), &answers),
+                JoinDecision::Enter(JoinState::Member)
+            );
         }
     }
 }

@@ -29,17 +29,32 @@ impl MembershipManager {
             return self.result(false);
         }
         if !info.pristine {
-            return Err(MembershipError::HasData { server: id, address: member.raft }.into());
+            return Err(MembershipError::HasData {
+                server: id,
+                address: member.raft,
+            }
+            .into());
         }
         let record = MemberRecord::added(member, Some(info.store));
         tracing::info!(server = %id, "adding a learner");
-        self.change(ChangeMembers::AddNodes(BTreeMap::from([(node_id(id), record)]))).await?;
+        self.change(ChangeMembers::AddNodes(BTreeMap::from([(
+            node_id(id),
+            record,
+        )])))
+        .await?;
         self.result(true)
     }
 
-    async fn server_info(&self, id: ServerId, member: &Member) -> Result<ServerInfo, MembershipError> {
+    async fn server_info(
+        &self,
+        id: ServerId,
+        member: &Member,
+    ) -> Result<ServerInfo, MembershipError> {
         let record = MemberRecord::added(member.clone(), None);
-        let info = self.network.server_info(id, Some(&record), ANSWER_TIMEOUT).await;
+        let info = self
+            .network
+            .server_info(id, Some(&record), ANSWER_TIMEOUT)
+            .await;
         info.map_err(|error| MembershipError::Unreachable {
             server: id,
             address: member.raft.clone(),
@@ -57,7 +72,8 @@ impl MembershipManager {
             return self.result(false);
         }
         tracing::info!(server = %id, "promoting a learner");
-        self.change(ChangeMembers::AddVoterIds(BTreeSet::from([node_id(id)]))).await?;
+        self.change(ChangeMembers::AddVoterIds(BTreeSet::from([node_id(id)])))
+            .await?;
         self.result(true)
     }
 
@@ -80,37 +96,56 @@ impl MembershipManager {
 
     /// Completes a change that an earlier leader or a cancelled request has left incomplete.
     pub(super) async fn complete_change(&self) -> Result<(), MembershipRefusal> {
-        let Some(voters) = self.group()?.unfinished else { return Ok(()) };
+        let Some(voters) = self.group()?.unfinished else {
+            return Ok(());
+        };
         tracing::info!(?voters, "completing an earlier change of the members");
         self.change(ChangeMembers::ReplaceAllVoters(voters)).await
     }
 
     /// Commits one change. A change of voters goes through a joint configuration. Removed members are
     /// forgotten.
-    async fn change(&self, change: ChangeMembers<u64, MemberRecord>) -> Result<(), MembershipRefusal> {
-        let changed = tokio::time::timeout(COMMIT_TIMEOUT, self.raft.change_membership(change, false)).await;
+    async fn change(
+        &self,
+        change: ChangeMembers<u64, MemberRecord>,
+    ) -> Result<(), MembershipRefusal> {
+        let changed =
+            tokio::time::timeout(COMMIT_TIMEOUT, self.raft.change_membership(change, false)).await;
         let error = match changed {
             Ok(Ok(done)) => {
                 // Wait until the metrics show the change, because the next change is checked against them.
                 let mut metrics = self.raft.metrics();
-                let seen = metrics.wait_for(|seen| *seen.membership_config.log_id() >= Some(done.log_id));
-                return seen.await.map(|_| ()).map_err(|_| MembershipError::Stopped.into());
+                let seen =
+                    metrics.wait_for(|seen| *seen.membership_config.log_id() >= Some(done.log_id));
+                return seen
+                    .await
+                    .map(|_| ())
+                    .map_err(|_| MembershipError::Stopped.into());
             }
             Ok(Err(error)) => error,
-            Err(_) => return Err(MembershipError::Uncommitted { waited: COMMIT_TIMEOUT }.into()),
+            Err(_) => {
+                return Err(MembershipError::Uncommitted {
+                    waited: COMMIT_TIMEOUT,
+                }
+                .into());
+            }
         };
         Err(match error {
             RaftError::Fatal(_) => MembershipError::Stopped.into(),
-            RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => MembershipRefusal::NotLeader,
-            RaftError::APIError(ClientWriteError::ChangeMembershipError(refused)) => match refused {
-                ChangeMembershipError::InProgress(_) => MembershipError::InProgress.into(),
-                ChangeMembershipError::EmptyMembership(_) => {
-                    MembershipError::LastVoter(self.leadership.borrow().me).into()
+            RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => {
+                MembershipRefusal::NotLeader
+            }
+            RaftError::APIError(ClientWriteError::ChangeMembershipError(refused)) => {
+                match refused {
+                    ChangeMembershipError::InProgress(_) => MembershipError::InProgress.into(),
+                    ChangeMembershipError::EmptyMembership(_) => {
+                        MembershipError::LastVoter(self.leadership.borrow().me).into()
+                    }
+                    ChangeMembershipError::LearnerNotFound(missing) => {
+                        MembershipError::NotAMember(ServerId(missing.node_id)).into()
+                    }
                 }
-                ChangeMembershipError::LearnerNotFound(missing) => {
-                    MembershipError::NotAMember(ServerId(missing.node_id)).into()
-                }
-            },
+            }
         })
     }
 

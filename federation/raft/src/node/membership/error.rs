@@ -113,7 +113,9 @@ pub enum MembershipError {
         leader: Option<ServerId>,
     },
     /// The leader did not confirm the change in time.
-    #[error("the change was not committed within {waited:?} and may still happen; see isthmus members list")]
+    #[error(
+        "the change was not committed within {waited:?} and may still happen; see isthmus members list"
+    )]
     Uncommitted {
         /// How long the caller waited.
         waited: Duration,
@@ -161,5 +163,8 @@ fn list(servers: &[ServerId]) -> String {
 }
 
 fn or_none(leader: Option<ServerId>) -> String {
-    leader.map_or_else(|| "no server".to_owned(), |leader| format!("server {leader}"))
+    leader.map_or_else(
+        || "no server".to_owned(),
+        |leader| format!("server {leader}"),
+    )
 }

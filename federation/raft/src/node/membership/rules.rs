@@ -53,10 +53,19 @@ impl Group {
             leader,
             last: metrics.last_log_index.unwrap_or(0),
             voters: membership.voter_ids().map(ServerId).collect(),
-            records: membership.nodes().map(|(id, record)| (ServerId(*id), record.clone())).collect(),
-            matched: replication.filter_map(|(id, at)| Some((ServerId(*id), at.as_ref()?.index))).collect(),
+            records: membership
+                .nodes()
+                .map(|(id, record)| (ServerId(*id), record.clone()))
+                .collect(),
+            matched: replication
+                .filter_map(|(id, at)| Some((ServerId(*id), at.as_ref()?.index)))
+                .collect(),
             unreachable,
-            unfinished: if configs.len() > 1 { configs.last().cloned() } else { None },
+            unfinished: if configs.len() > 1 {
+                configs.last().cloned()
+            } else {
+                None
+            },
         }
     }
 
@@ -70,7 +79,11 @@ impl Group {
     ) -> Result<bool, MembershipError> {
         if let Some(record) = self.records.get(&id) {
             let same = record.store == Some(store) && record.member(None) == *member;
-            return if same { Ok(false) } else { Err(MembershipError::IsMember(id)) };
+            return if same {
+                Ok(false)
+            } else {
+                Err(MembershipError::IsMember(id))
+            };
         }
         let taken = |address: &String| {
             let mut records = self.records.iter();
@@ -78,7 +91,10 @@ impl Group {
                 let other = record.member(None);
                 other.raft == *address || other.api == *address
             })?;
-            Some(MembershipError::AddressInUse { address: address.clone(), by: *by })
+            Some(MembershipError::AddressInUse {
+                address: address.clone(),
+                by: *by,
+            })
         };
         if let Some(error) = taken(&member.raft).or_else(|| taken(&member.api)) {
             return Err(error);
@@ -91,7 +107,10 @@ impl Group {
 
     /// Checks that `id` is a member. With `store`, its data directory must be the same.
     fn check_member(&self, id: ServerId, store: Option<StoreId>) -> Result<(), MembershipError> {
-        let record = self.records.get(&id).ok_or(MembershipError::NotAMember(id))?;
+        let record = self
+            .records
+            .get(&id)
+            .ok_or(MembershipError::NotAMember(id))?;
         if store.is_some() && record.store != store {
             return Err(MembershipError::Replaced(id));
         }
@@ -110,7 +129,11 @@ impl Group {
         }
         let entries = self.lag(id);
         if entries > MAX_LAG {
-            return Err(MembershipError::Behind { server: id, entries, bound: MAX_LAG });
+            return Err(MembershipError::Behind {
+                server: id,
+                entries,
+                bound: MAX_LAG,
+            });
         }
         let mut voters = self.voters.clone();
         voters.insert(id);
@@ -134,19 +157,31 @@ impl Group {
         let mut voters = self.voters.clone();
         voters.remove(&id);
         self.check_quorum(&voters)?;
-        Ok(if id == self.leader { Removal::Leader } else { Removal::Voter })
+        Ok(if id == self.leader {
+            Removal::Leader
+        } else {
+            Removal::Voter
+        })
     }
 
     /// The next leader: `requested`, or the reachable voter with most of the log.
-    pub(super) fn successor(&self, requested: Option<ServerId>) -> Result<ServerId, MembershipError> {
+    pub(super) fn successor(
+        &self,
+        requested: Option<ServerId>,
+    ) -> Result<ServerId, MembershipError> {
         match requested {
             Some(id) if !self.records.contains_key(&id) => Err(MembershipError::NotAMember(id)),
             Some(id) if !self.voters.contains(&id) => Err(MembershipError::NotAVoter(id)),
             Some(id) => Ok(id),
             None => {
-                let others =
-                    self.voters.iter().filter(|id| **id != self.leader && !self.unreachable.contains(id));
-                others.copied().min_by_key(|id| (self.lag(*id), *id)).ok_or(MembershipError::NoSuccessor)
+                let others = self
+                    .voters
+                    .iter()
+                    .filter(|id| **id != self.leader && !self.unreachable.contains(id));
+                others
+                    .copied()
+                    .min_by_key(|id| (self.lag(*id), *id))
+                    .ok_or(MembershipError::NoSuccessor)
             }
         }
     }
@@ -159,11 +194,18 @@ impl Group {
 
     /// Checks that a majority of `voters` answers.
     fn check_quorum(&self, voters: &BTreeSet<ServerId>) -> Result<(), MembershipError> {
-        let unreachable: Vec<ServerId> =
-            voters.intersection(&self.unreachable).filter(|id| **id != self.leader).copied().collect();
+        let unreachable: Vec<ServerId> = voters
+            .intersection(&self.unreachable)
+            .filter(|id| **id != self.leader)
+            .copied()
+            .collect();
         let (answering, needed) = (voters.len() - unreachable.len(), voters.len() / 2 + 1);
         if answering < needed {
-            return Err(MembershipError::TooFew { answering, needed, unreachable });
+            return Err(MembershipError::TooFew {
+                answering,
+                needed,
+                unreachable,
+            });
         }
         Ok(())
     }
@@ -178,7 +220,10 @@ mod tests {
     }
 
     fn member(id: u64) -> Member {
-        Member { api: format!("s{id}:1"), raft: format!("s{id}:2") }
+        Member {
+            api: format!("s{id}:1"),
+            raft: format!("s{id}:2"),
+        }
     }
 
     /// Server 1 leads `voters`, and server 8 is a learner. All have the whole log, which ends at 1,000.
@@ -189,7 +234,12 @@ mod tests {
             last: 1_000,
             voters: ids(voters),
             records: all()
-                .map(|id| (ServerId(id), MemberRecord::added(member(id), Some(StoreId(id)))))
+                .map(|id| {
+                    (
+                        ServerId(id),
+                        MemberRecord::added(member(id), Some(StoreId(id))),
+                    )
+                })
                 .collect(),
             matched: all().map(|id| (ServerId(id), 1_000)).collect(),
             unreachable: ids(unreachable),
@@ -200,16 +250,33 @@ mod tests {
     #[test]
     fn addresses_and_ids_are_unique() {
         let group = group(&[1, 2, 3], &[]);
-        let add = |id, place, store| group.check_addition(ServerId(id), &member(place), StoreId(store));
+        let add =
+            |id, place, store| group.check_addition(ServerId(id), &member(place), StoreId(store));
         assert_eq!(add(4, 4, 4), Ok(true));
         assert_eq!(add(8, 8, 8), Ok(false), "already a member");
-        assert_eq!(add(8, 8, 9), Err(MembershipError::IsMember(ServerId(8))), "another data directory");
+        assert_eq!(
+            add(8, 8, 9),
+            Err(MembershipError::IsMember(ServerId(8))),
+            "another data directory"
+        );
         assert_eq!(add(8, 7, 8), Err(MembershipError::IsMember(ServerId(8))));
-        let taken = MembershipError::AddressInUse { address: "s2:2".to_owned(), by: ServerId(2) };
+        let taken = MembershipError::AddressInUse {
+            address: "s2:2".to_owned(),
+            by: ServerId(2),
+        };
         assert_eq!(add(4, 2, 4), Err(taken));
-        let api = Member { api: "s3:1".to_owned(), raft: "new:2".to_owned() };
-        let taken = MembershipError::AddressInUse { address: "s3:1".to_owned(), by: ServerId(3) };
-        assert_eq!(group.check_addition(ServerId(4), &api, StoreId(4)), Err(taken));
+        let api = Member {
+            api: "s3:1".to_owned(),
+            raft: "new:2".to_owned(),
+        };
+        let taken = MembershipError::AddressInUse {
+            address: "s3:1".to_owned(),
+            by: ServerId(3),
+        };
+        assert_eq!(
+            group.check_addition(ServerId(4), &api, StoreId(4)),
+            Err(taken)
+        );
     }
 
     #[test]
@@ -223,25 +290,54 @@ mod tests {
     fn learner_is_promoted_with_nearly_the_whole_log() {
         let mut group = group(&[1, 2, 3], &[]);
         assert_eq!(group.check_promotion(ServerId(8), None), Ok(true));
-        assert_eq!(group.check_promotion(ServerId(2), None), Ok(false), "already a voter");
-        assert_eq!(group.check_promotion(ServerId(5), None), Err(MembershipError::NotAMember(ServerId(5))));
+        assert_eq!(
+            group.check_promotion(ServerId(2), None),
+            Ok(false),
+            "already a voter"
+        );
+        assert_eq!(
+            group.check_promotion(ServerId(5), None),
+            Err(MembershipError::NotAMember(ServerId(5)))
+        );
         group.matched.insert(ServerId(8), 900);
         assert_eq!(group.check_promotion(ServerId(8), None), Ok(true));
         group.matched.insert(ServerId(8), 899);
-        let behind = |entries| Err(MembershipError::Behind { server: ServerId(8), entries, bound: 100 });
+        let behind = |entries| {
+            Err(MembershipError::Behind {
+                server: ServerId(8),
+                entries,
+                bound: 100,
+            })
+        };
         assert_eq!(group.check_promotion(ServerId(8), None), behind(101));
         group.matched.remove(&ServerId(8));
-        assert_eq!(group.check_promotion(ServerId(8), None), behind(1_001), "unknown progress");
+        assert_eq!(
+            group.check_promotion(ServerId(8), None),
+            behind(1_001),
+            "unknown progress"
+        );
     }
 
     #[test]
     fn request_for_a_replaced_server_is_refused() {
         let group = group(&[1, 2, 3], &[]);
         let replaced = |id| MembershipError::Replaced(ServerId(id));
-        assert_eq!(group.check_removal(ServerId(2), Some(StoreId(2))), Ok(Removal::Voter));
-        assert_eq!(group.check_removal(ServerId(2), Some(StoreId(7))), Err(replaced(2)));
-        assert_eq!(group.check_promotion(ServerId(8), Some(StoreId(8))), Ok(true));
-        assert_eq!(group.check_promotion(ServerId(8), Some(StoreId(7))), Err(replaced(8)));
+        assert_eq!(
+            group.check_removal(ServerId(2), Some(StoreId(2))),
+            Ok(Removal::Voter)
+        );
+        assert_eq!(
+            group.check_removal(ServerId(2), Some(StoreId(7))),
+            Err(replaced(2))
+        );
+        assert_eq!(
+            group.check_promotion(ServerId(8), Some(StoreId(8))),
+            Ok(true)
+        );
+        assert_eq!(
+            group.check_promotion(ServerId(8), Some(StoreId(7))),
+            Err(replaced(8))
+        );
     }
 
     #[test]
@@ -261,12 +357,34 @@ mod tests {
         );
         assert_eq!(three.check_removal(ServerId(2), None), too_few(1, 2, &[3]));
         assert_eq!(three.check_removal(ServerId(1), None), too_few(1, 2, &[3]));
-        assert_eq!(three.check_promotion(ServerId(8), None), Ok(true), "three of four answer");
-        assert_eq!(group(&[1, 2], &[8]).check_promotion(ServerId(8), None), Ok(true), "two of three answer");
-        assert_eq!(group(&[1], &[8]).check_promotion(ServerId(8), None).map_err(|_| ()), Err(()));
-        assert_eq!(group(&[1, 2, 3, 4], &[3]).check_removal(ServerId(2), None), Ok(Removal::Voter));
-        assert_eq!(group(&[1, 2, 3], &[]).check_removal(ServerId(1), None), Ok(Removal::Leader));
-        assert_eq!(group(&[1, 2, 3], &[]).check_removal(ServerId(8), None), Ok(Removal::Learner));
+        assert_eq!(
+            three.check_promotion(ServerId(8), None),
+            Ok(true),
+            "three of four answer"
+        );
+        assert_eq!(
+            group(&[1, 2], &[8]).check_promotion(ServerId(8), None),
+            Ok(true),
+            "two of three answer"
+        );
+        assert_eq!(
+            group(&[1], &[8])
+                .check_promotion(ServerId(8), None)
+                .map_err(|_| ()),
+            Err(())
+        );
+        assert_eq!(
+            group(&[1, 2, 3, 4], &[3]).check_removal(ServerId(2), None),
+            Ok(Removal::Voter)
+        );
+        assert_eq!(
+            group(&[1, 2, 3], &[]).check_removal(ServerId(1), None),
+            Ok(Removal::Leader)
+        );
+        assert_eq!(
+            group(&[1, 2, 3], &[]).check_removal(ServerId(8), None),
+            Ok(Removal::Learner)
+        );
         assert_eq!(
             group(&[1], &[]).check_removal(ServerId(1), None),
             Err(MembershipError::LastVoter(ServerId(1)))
@@ -282,9 +400,19 @@ mod tests {
         let mut group = group(&[1, 2, 3, 4], &[2]);
         group.matched.insert(ServerId(3), 990);
         assert_eq!(group.successor(None), Ok(ServerId(4)));
-        assert_eq!(group.successor(Some(ServerId(3))), Ok(ServerId(3)), "it can still catch up");
-        assert_eq!(group.successor(Some(ServerId(8))), Err(MembershipError::NotAVoter(ServerId(8))));
-        assert_eq!(group.successor(Some(ServerId(9))), Err(MembershipError::NotAMember(ServerId(9))));
+        assert_eq!(
+            group.successor(Some(ServerId(3))),
+            Ok(ServerId(3)),
+            "it can still catch up"
+        );
+        assert_eq!(
+            group.successor(Some(ServerId(8))),
+            Err(MembershipError::NotAVoter(ServerId(8)))
+        );
+        assert_eq!(
+            group.successor(Some(ServerId(9))),
+            Err(MembershipError::NotAMember(ServerId(9)))
+        );
         group.unreachable = ids(&[2, 3, 4]);
         assert_eq!(group.successor(None), Err(MembershipError::NoSuccessor));
     }

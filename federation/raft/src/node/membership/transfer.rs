@@ -45,22 +45,29 @@ impl MembershipManager {
         let vote = self.step_down(target).await?;
         self.send_vote(target, vote).await;
         let (record, request) = (self.record(target), TakeOverRequest { vote });
-        if let Err(error) = self.network.take_over(target, record.as_ref(), &request, VOTE_TIMEOUT).await {
+        if let Err(error) = self
+            .network
+            .take_over(target, record.as_ref(), &request, VOTE_TIMEOUT)
+            .await
+        {
             let error = federation_kit::exit::chain(&error);
             tracing::warn!(successor = %target, %error, "the new leader does not answer");
         }
         let mut leadership = self.leadership.clone();
         let term = vote.leader_id.term;
         let elected = leadership.wait_for(|seen| seen.term >= term && seen.leader.is_some());
-        let leader = match tokio::time::timeout(ELECTION_TIMEOUT + self.stall_time(target), elected).await {
-            Ok(Ok(seen)) => seen.leader,
-            Ok(Err(_)) => return Err(MembershipError::Stopped.into()),
-            Err(_) => None,
-        };
+        let leader =
+            match tokio::time::timeout(ELECTION_TIMEOUT + self.stall_time(target), elected).await {
+                Ok(Ok(seen)) => seen.leader,
+                Ok(Err(_)) => return Err(MembershipError::Stopped.into()),
+                Err(_) => None,
+            };
         match leader {
             Some(leader) if leader == target => self.result(true),
             // The caller accepts any other leader.
-            Some(leader) if to.is_none() && leader != self.leadership.borrow().me => self.result(true),
+            Some(leader) if to.is_none() && leader != self.leadership.borrow().me => {
+                self.result(true)
+            }
             leader => Err(MembershipError::TransferFailed { target, leader }.into()),
         }
     }
@@ -78,7 +85,9 @@ impl MembershipManager {
         let mut metrics = self.raft.metrics();
         let target_id = node_id(target);
         let has_all = metrics.wait_for(|seen| match &seen.replication {
-            Some(all) => all.get(&target_id).is_some_and(|at| at.map(|at| at.index) >= seen.last_log_index),
+            Some(all) => all
+                .get(&target_id)
+                .is_some_and(|at| at.map(|at| at.index) >= seen.last_log_index),
             // This server no longer leads.
             None => true,
         });
@@ -86,10 +95,12 @@ impl MembershipManager {
             Ok(Ok(seen)) if seen.replication.is_some() => Ok(()),
             Ok(Ok(_)) => Err(MembershipRefusal::NotLeader),
             Ok(Err(_)) => Err(MembershipError::Stopped.into()),
-            Err(_) => {
-                Err(MembershipError::Behind { server: target, entries: self.group()?.lag(target), bound: 0 }
-                    .into())
+            Err(_) => Err(MembershipError::Behind {
+                server: target,
+                entries: self.group()?.lag(target),
+                bound: 0,
             }
+            .into()),
         }
     }
 
@@ -107,12 +118,27 @@ impl MembershipManager {
     /// expires.
     async fn send_vote(&self, target: ServerId, vote: Vote) {
         let me = self.leadership.borrow().me;
-        let membership = self.raft.metrics().borrow().membership_config.membership().clone();
-        let others = membership.voter_ids().map(ServerId).filter(|id| *id != me && *id != target);
-        let sent = others.map(|id| self.network.heartbeat(id, membership.get_node(&node_id(id)), vote));
+        let membership = self
+            .raft
+            .metrics()
+            .borrow()
+            .membership_config
+            .membership()
+            .clone();
+        let others = membership
+            .voter_ids()
+            .map(ServerId)
+            .filter(|id| *id != me && *id != target);
+        let sent = others.map(|id| {
+            self.network
+                .heartbeat(id, membership.get_node(&node_id(id)), vote)
+        });
         // A majority is enough, so this does not wait longer for voters that are down.
-        let accepted =
-            tokio::time::timeout(VOTE_TIMEOUT + self.network.round_trips.longest(), join_all(sent)).await;
+        let accepted = tokio::time::timeout(
+            VOTE_TIMEOUT + self.network.round_trips.longest(),
+            join_all(sent),
+        )
+        .await;
         tracing::debug!(?accepted, "sent the new vote to the voters");
     }
 }

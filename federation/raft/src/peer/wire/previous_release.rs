@@ -15,7 +15,11 @@ use crate::types::{Entry, SnapshotMeta};
 fn check<T: Serialize + DeserializeOwned>(name: &str, value: &T) {
     let written = encode(value).unwrap();
     fixtures::assert_unchanged(name, &written);
-    assert_eq!(encode(&decode::<T>(&written).unwrap()).unwrap(), written, "{name}");
+    assert_eq!(
+        encode(&decode::<T>(&written).unwrap()).unwrap(),
+        written,
+        "{name}"
+    );
 }
 
 fn commands() -> Vec<Command> {
@@ -27,43 +31,102 @@ fn commands() -> Vec<Command> {
             session,
             export: testing::export("east", "demo/echo").into(),
         },
-        Command::RenewLease { cluster: testing::parse("east"), instance },
+        Command::RenewLease {
+            cluster: testing::parse("east"),
+            instance,
+        },
         Command::ExpireLeases,
     ]
 }
 
 fn member() -> Member {
-    Member { api: "a.example:7400".to_owned(), raft: "a.example:7401".to_owned() }
+    Member {
+        api: "a.example:7400".to_owned(),
+        raft: "a.example:7401".to_owned(),
+    }
 }
 
 #[test]
 fn replication_and_elections_keep_their_encoding() {
     let vote = Vote::new_committed(3, 1);
-    let (last, log_id) = (Some(LogId::new(vote.leader_id, 7)), LogId::new(vote.leader_id, 8));
-    let batch = Batch { at: UnixMillis(9), commands: commands() };
-    let entries = vec![Entry { log_id, payload: EntryPayload::Normal(batch.into()) }];
-    let request = AppendRequest { vote, prev_log_id: last, entries, leader_commit: last };
-    check("raft-append.bin", &(request, AppendResult::Ok(AppendEntriesResponse::Success)));
+    let (last, log_id) = (
+        Some(LogId::new(vote.leader_id, 7)),
+        LogId::new(vote.leader_id, 8),
+    );
+    let batch = Batch {
+        at: UnixMillis(9),
+        commands: commands(),
+    };
+    let entries = vec![Entry {
+        log_id,
+        payload: EntryPayload::Normal(batch.into()),
+    }];
+    let request = AppendRequest {
+        vote,
+        prev_log_id: last,
+        entries,
+        leader_commit: last,
+    };
+    check(
+        "raft-append.bin",
+        &(request, AppendResult::Ok(AppendEntriesResponse::Success)),
+    );
 
-    let response = VoteResponse { vote, vote_granted: true, last_log_id: last };
-    check("raft-vote.bin", &(VoteRequest::new(vote, last), VoteResult::Ok(response)));
+    let response = VoteResponse {
+        vote,
+        vote_granted: true,
+        last_log_id: last,
+    };
+    check(
+        "raft-vote.bin",
+        &(VoteRequest::new(vote, last), VoteResult::Ok(response)),
+    );
 
-    let request =
-        InstallRequest { vote, meta: SnapshotMeta::default(), offset: 2, data: vec![1, 200], done: true };
-    check("raft-snapshot.bin", &(request, InstallResult::Ok(InstallSnapshotResponse { vote })));
-    check("raft-take-over.bin", &(TakeOverRequest { vote }, TakeOverResponse::Started));
+    let request = InstallRequest {
+        vote,
+        meta: SnapshotMeta::default(),
+        offset: 2,
+        data: vec![1, 200],
+        done: true,
+    };
+    check(
+        "raft-snapshot.bin",
+        &(request, InstallResult::Ok(InstallSnapshotResponse { vote })),
+    );
+    check(
+        "raft-take-over.bin",
+        &(TakeOverRequest { vote }, TakeOverResponse::Started),
+    );
 }
 
 #[test]
 fn forwarded_requests_keep_their_encoding() {
-    let parts = vec![Part { origin: Origin::of(&commands()), commands: commands().len() }];
-    let committed = Committed { revision: Revision(8), outcomes: Vec::new() };
+    let parts = vec![Part {
+        origin: Origin::of(&commands()),
+        commands: commands().len(),
+    }];
+    let committed = Committed {
+        revision: Revision(8),
+        outcomes: Vec::new(),
+    };
     check(
         "raft-propose.bin",
-        &(ProposeRequest { commands: commands(), parts }, ProposeResult::Ok(committed)),
+        &(
+            ProposeRequest {
+                commands: commands(),
+                parts,
+            },
+            ProposeResult::Ok(committed),
+        ),
     );
-    let request = MembershipRequest::Add { id: ServerId(2), member: member() };
-    check("raft-manage.bin", &(request, MembershipResult::Err(MembershipRefusal::NotLeader)));
+    let request = MembershipRequest::Add {
+        id: ServerId(2),
+        member: member(),
+    };
+    check(
+        "raft-manage.bin",
+        &(request, MembershipResult::Err(MembershipRefusal::NotLeader)),
+    );
 }
 
 #[test]

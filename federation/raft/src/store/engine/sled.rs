@@ -39,18 +39,32 @@ pub(super) struct Sled {
 
 impl Sled {
     pub(super) fn open(dir: &Path) -> Result<Self, OpenError> {
-        let config = sled::Config::new().path(dir).cache_capacity(CACHE_BYTES).flush_every_ms(None);
+        let config = sled::Config::new()
+            .path(dir)
+            .cache_capacity(CACHE_BYTES)
+            .flush_every_ms(None);
         let db = config.open().map_err(|error| match error {
             sled::Error::Io(io) if is_locked(&io) => OpenError::InUse,
             sled::Error::Corruption { .. } => OpenError::Damaged,
             other => OpenError::Engine(EngineError(other)),
         })?;
-        let tree = |name: &str| db.open_tree(name).map_err(|error| OpenError::Engine(EngineError(error)));
+        let tree = |name: &str| {
+            db.open_tree(name)
+                .map_err(|error| OpenError::Engine(EngineError(error)))
+        };
         let (meta, log, snapshot) = (tree("meta")?, tree("log")?, tree("snapshot")?);
         let path = dir.join(FILE);
-        let file = File::open(&path)
-            .map_err(|error| OpenError::Engine(EngineError::io(with_path(&path, "opened", &error))))?;
-        Ok(Self { db, meta, log, snapshot, file, path })
+        let file = File::open(&path).map_err(|error| {
+            OpenError::Engine(EngineError::io(with_path(&path, "opened", &error)))
+        })?;
+        Ok(Self {
+            db,
+            meta,
+            log,
+            snapshot,
+            file,
+            path,
+        })
     }
 
     fn tree(&self, tree: Tree) -> &sled::Tree {
@@ -85,7 +99,10 @@ impl Engine for Sled {
     }
 
     fn last(&self, tree: Tree) -> Result<Option<Pair>, EngineError> {
-        Ok(self.tree(tree).last()?.map(|(key, value)| (key.to_vec(), value.to_vec())))
+        Ok(self
+            .tree(tree)
+            .last()?
+            .map(|(key, value)| (key.to_vec(), value.to_vec())))
     }
 
     /// A single write is atomic without a batch. A batch writes a header first, which costs one more disk
@@ -111,7 +128,9 @@ impl Engine for Sled {
 
     fn flush_now(&self) -> Result<(), EngineError> {
         self.db.flush()?;
-        self.file.sync_data().map_err(|error| EngineError::io(with_path(&self.path, "synced", &error)))
+        self.file
+            .sync_data()
+            .map_err(|error| EngineError::io(with_path(&self.path, "synced", &error)))
     }
 
     fn size_on_disk(&self) -> u64 {
@@ -120,10 +139,14 @@ impl Engine for Sled {
 }
 
 fn with_path(path: &Path, doing: &str, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("{} cannot be {doing}: {error}", path.display()))
+    io::Error::new(
+        error.kind(),
+        format!("{} cannot be {doing}: {error}", path.display()),
+    )
 }
 
 /// sled reports a held lock as an error of kind `Other` with this text.
 fn is_locked(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::WouldBlock || error.to_string().contains("could not acquire lock")
+    error.kind() == io::ErrorKind::WouldBlock
+        || error.to_string().contains("could not acquire lock")
 }

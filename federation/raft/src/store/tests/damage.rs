@@ -21,7 +21,10 @@ fn large_entry(index: u64) -> Entry {
     let payload = match payload {
         EntryPayload::Normal(batch) => {
             let commands = batch.commands.iter().cycle().take(100).cloned().collect();
-            EntryPayload::Normal(Arc::new(Batch { at: batch.at, commands }))
+            EntryPayload::Normal(Arc::new(Batch {
+                at: batch.at,
+                commands,
+            }))
         }
         other => other,
     };
@@ -34,9 +37,16 @@ async fn killed_server() -> (TempDir, Vec<u8>, Content) {
     let (running, killed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (mut log, mut machine, _) = open(running.path()).unwrap();
     log.save_vote(&Vote::new(2, 2)).await.unwrap();
-    log.blocking_append(std::iter::once(membership()).chain((1..=120).map(large_entry))).await.unwrap();
+    log.blocking_append(std::iter::once(membership()).chain((1..=120).map(large_entry)))
+        .await
+        .unwrap();
     machine.apply((1..=60).map(entry)).await.unwrap();
-    machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
+    machine
+        .get_snapshot_builder()
+        .await
+        .build_snapshot()
+        .await
+        .unwrap();
     log.purge(log_id(40)).await.unwrap();
     for index in 121..=200 {
         log.blocking_append([large_entry(index)]).await.unwrap();
@@ -50,11 +60,27 @@ async fn killed_server() -> (TempDir, Vec<u8>, Content) {
 }
 
 async fn read_content(dir: &Path) -> Result<Content, StoreError> {
-    let Store { mut log, catalog, .. } =
-        open::open(dir.to_owned(), identity(), BTreeMap::new(), 100, &Metrics::default()).await?;
+    let Store {
+        mut log, catalog, ..
+    } = open::open(
+        dir.to_owned(),
+        identity(),
+        BTreeMap::new(),
+        100,
+        &Metrics::default(),
+    )
+    .await?;
     let (revision, tokens) = catalog.read(|state, _| (state.revision(), state.tokens().count()));
-    let (vote, entries) = (log.read_vote().await.unwrap(), log.try_get_log_entries(..).await.unwrap());
-    Ok(Content { vote, entries, revision, tokens })
+    let (vote, entries) = (
+        log.read_vote().await.unwrap(),
+        log.try_get_log_entries(..).await.unwrap(),
+    );
+    Ok(Content {
+        vote,
+        entries,
+        revision,
+        tokens,
+    })
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -82,7 +108,11 @@ async fn reports_damage(dir: &Path, bytes: &[u8], expected: &Content, case: &str
     std::fs::write(engine(copied.path()), bytes).unwrap();
     match read_content(copied.path()).await {
         Ok(found) => {
-            assert!(found == *expected, "{case}: opened with {} entries", found.entries.len());
+            assert!(
+                found == *expected,
+                "{case}: opened with {} entries",
+                found.entries.len()
+            );
             false
         }
         Err(StoreError::Damaged { .. } | StoreError::Lost { .. } | StoreError::Gap { .. }) => true,
@@ -93,17 +123,30 @@ async fn reports_damage(dir: &Path, bytes: &[u8], expected: &Content, case: &str
 #[tokio::test]
 async fn store_detects_flipped_bits() {
     let (server, good, expected) = killed_server().await;
-    assert_eq!((expected.entries.len(), expected.revision, expected.tokens), (160, Revision(60), 60));
+    assert_eq!(
+        (expected.entries.len(), expected.revision, expected.tokens),
+        (160, Revision(60), 60)
+    );
 
-    let used: Vec<usize> =
-        good.iter().enumerate().filter(|(_, byte)| **byte != 0).map(|(at, _)| at).collect();
+    let used: Vec<usize> = good
+        .iter()
+        .enumerate()
+        .filter(|(_, byte)| **byte != 0)
+        .map(|(at, _)| at)
+        .collect();
     let mut detected = 0;
     for flip in 0..60 {
         let at = used[used.len() * flip / 60];
         let mut bad = good.clone();
         bad[at] ^= 1 << (flip % 8);
         detected += u32::from(
-            reports_damage(server.path(), &bad, &expected, &format!("bit {} of {at}", flip % 8)).await,
+            reports_damage(
+                server.path(),
+                &bad,
+                &expected,
+                &format!("bit {} of {at}", flip % 8),
+            )
+            .await,
         );
     }
     assert!(detected > 15, "only {detected} of 60 flips were detected");
@@ -115,11 +158,21 @@ async fn store_detects_truncated_files() {
     let mut detected = 0;
     for cut in 1..20 {
         let kept = &good[..good.len() * cut / 20];
-        detected +=
-            u32::from(reports_damage(server.path(), kept, &expected, &format!("{cut} of 20 parts")).await);
+        detected += u32::from(
+            reports_damage(
+                server.path(),
+                kept,
+                &expected,
+                &format!("{cut} of 20 parts"),
+            )
+            .await,
+        );
     }
     // The engine may not use the end of its file.
-    assert!(detected > 10, "only {detected} of 19 truncations were detected");
+    assert!(
+        detected > 10,
+        "only {detected} of 19 truncations were detected"
+    );
 }
 
 #[tokio::test]
@@ -127,10 +180,15 @@ async fn truncated_log_is_not_damage() {
     let dir = tempfile::tempdir().unwrap();
     {
         let (mut log, _machine, _) = open(dir.path()).unwrap();
-        log.blocking_append([membership(), entry(1), entry(2), entry(3)]).await.unwrap();
+        log.blocking_append([membership(), entry(1), entry(2), entry(3)])
+            .await
+            .unwrap();
         log.truncate(log_id(2)).await.unwrap();
     }
-    assert_eq!(read_content(dir.path()).await.unwrap().entries, [membership(), entry(1)]);
+    assert_eq!(
+        read_content(dir.path()).await.unwrap().entries,
+        [membership(), entry(1)]
+    );
 }
 
 #[tokio::test]
@@ -143,7 +201,10 @@ async fn store_detects_a_lost_vote() {
     // The earlier engine with the current watermark.
     std::fs::copy(old.path().join("raft.mark"), new.path().join("raft.mark")).unwrap();
     let error = read_content(new.path()).await.unwrap_err();
-    assert!(matches!(&error, StoreError::Damaged { lost, .. } if lost.contains("its vote")), "{error:?}");
+    assert!(
+        matches!(&error, StoreError::Damaged { lost, .. } if lost.contains("its vote")),
+        "{error:?}"
+    );
 }
 
 #[tokio::test]

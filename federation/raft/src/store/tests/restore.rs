@@ -12,16 +12,34 @@ use crate::types::Member;
 fn backup_of(clusterset: &str) -> Vec<u8> {
     let catalog = CatalogStore::new(1, Metrics::default());
     let entry = entry(7);
-    let EntryPayload::Normal(batch) = &entry.payload else { panic!("not a batch") };
+    let EntryPayload::Normal(batch) = &entry.payload else {
+        panic!("not a batch")
+    };
     catalog.apply([(Revision(7), Some(&**batch))]);
     let (state, _, at) = catalog.copy();
-    Backup::of(state, clusterset.parse().unwrap(), at, "0.1.0".to_owned()).to_bytes().unwrap()
+    Backup::of(state, clusterset.parse().unwrap(), at, "0.1.0".to_owned())
+        .to_bytes()
+        .unwrap()
 }
 
 async fn start(dir: &Path) -> Result<open::Store, StoreError> {
-    let members =
-        [1, 2, 3].map(|id| (ServerId(id), Member { api: format!("new-{id}:1"), raft: String::new() }));
-    open::open(dir.to_owned(), identity(), BTreeMap::from(members), 100, &Metrics::default()).await
+    let members = [1, 2, 3].map(|id| {
+        (
+            ServerId(id),
+            Member {
+                api: format!("new-{id}:1"),
+                raft: String::new(),
+            },
+        )
+    });
+    open::open(
+        dir.to_owned(),
+        identity(),
+        BTreeMap::from(members),
+        100,
+        &Metrics::default(),
+    )
+    .await
 }
 
 fn put(dir: &Path, bytes: &[u8]) {
@@ -38,17 +56,38 @@ async fn empty_store_starts_from_a_backup_with_configured_members() {
         let mut store = start(dir.path()).await.unwrap();
         let (applied, membership) = store.machine.applied_state().await.unwrap();
         assert_eq!(membership.voter_ids().collect::<Vec<_>>(), [1, 2, 3]);
-        assert_eq!(membership.membership().get_node(&2).unwrap().member(None).api, "new-2:1");
+        assert_eq!(
+            membership
+                .membership()
+                .get_node(&2)
+                .unwrap()
+                .member(None)
+                .api,
+            "new-2:1"
+        );
         let log = store.log.get_log_state().await.unwrap();
-        assert_eq!((log.last_log_id, log.last_purged_log_id), (applied, applied));
+        assert_eq!(
+            (log.last_log_id, log.last_purged_log_id),
+            (applied, applied)
+        );
         let (tokens, revision, last) = store.catalog.read(|state, _| {
             let last = state.audit().after(0).last().unwrap();
-            (state.tokens().count(), state.revision(), last.change.action())
+            (
+                state.tokens().count(),
+                state.revision(),
+                last.change.action(),
+            )
         });
         assert_eq!((tokens, last), (1, "restored"));
-        assert!(revision.0 > 7 + 1_000_000, "not beyond the previous servers: {revision}");
+        assert!(
+            revision.0 > 7 + 1_000_000,
+            "not beyond the previous servers: {revision}"
+        );
         reached.push(revision);
-        assert!(!dir.path().join(RESTORE_FILE).exists(), "the file was not renamed");
+        assert!(
+            !dir.path().join(RESTORE_FILE).exists(),
+            "the file was not renamed"
+        );
     }
     assert_eq!(reached[0], reached[1]);
 }
@@ -76,11 +115,18 @@ async fn restore_is_repeated_after_a_crash_and_never_replaces_a_log() {
 async fn damaged_or_other_backup_is_refused() {
     let mut damaged = backup_of("lab");
     damaged[40] ^= 1;
-    for (bytes, expected) in [(damaged, "is damaged"), (backup_of("prod"), "a backup of clusterset prod")] {
+    for (bytes, expected) in [
+        (damaged, "is damaged"),
+        (backup_of("prod"), "a backup of clusterset prod"),
+    ] {
         let dir = tempfile::tempdir().unwrap();
         put(dir.path(), &bytes);
         let refused = start(dir.path()).await.unwrap_err().to_string();
         assert!(refused.contains(expected), "{refused}");
-        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "other files were created");
+        assert_eq!(
+            std::fs::read_dir(dir.path()).unwrap().count(),
+            1,
+            "other files were created"
+        );
     }
 }

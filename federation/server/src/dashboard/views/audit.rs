@@ -46,21 +46,46 @@ pub(super) fn audit(snapshot: &DashboardSnapshot, query: &Query) -> Audit {
         if !query.endpoints && matches!(record.change, Change::EndpointsChanged { .. }) {
             return None;
         }
-        let (actor, action, subject) = (record.actor.name(), record.change.action(), record.change.subject());
-        let contains =
-            |word: &&str| [actor.as_str(), action, &subject].iter().any(|t| t.to_lowercase().contains(*word));
+        let (actor, action, subject) = (
+            record.actor.name(),
+            record.change.action(),
+            record.change.subject(),
+        );
+        let contains = |word: &&str| {
+            [actor.as_str(), action, &subject]
+                .iter()
+                .any(|t| t.to_lowercase().contains(*word))
+        };
         if !words.iter().all(contains) {
             return None;
         }
         let (number, revision, at) = (record.number, record.revision.0, record.at.0);
-        Some(Row { number, revision, at, actor, action, subject })
+        Some(Row {
+            number,
+            revision,
+            at,
+            actor,
+            action,
+            subject,
+        })
     };
-    let mut rows: Vec<Row> =
-        audit.before(query.before.unwrap_or(u64::MAX)).filter_map(row).take(PAGE + 1).collect();
+    let mut rows: Vec<Row> = audit
+        .before(query.before.unwrap_or(u64::MAX))
+        .filter_map(row)
+        .take(PAGE + 1)
+        .collect();
     let more = rows.len() > PAGE;
     rows.truncate(PAGE);
-    let next = if more { rows.last().map(|row| row.number) } else { None };
-    Audit { last: audit.last(), next, rows }
+    let next = if more {
+        rows.last().map(|row| row.number)
+    } else {
+        None
+    };
+    Audit {
+        last: audit.last(),
+        next,
+        rows,
+    }
 }
 
 #[cfg(test)]
@@ -78,14 +103,31 @@ mod tests {
         let snapshot = clusterset.snapshot();
         let page = |query| {
             let audit = audit(&snapshot, &query);
-            (audit.rows.first().map(|row| row.action), audit.rows.len(), audit.next)
+            (
+                audit.rows.first().map(|row| row.action),
+                audit.rows.len(),
+                audit.next,
+            )
         };
         let (first, rows, next) = page(Query::default());
         assert_eq!((first, rows), (Some("drain_asked"), PAGE));
-        assert_eq!(page(Query { before: next, ..Query::default() }), (Some("export_added"), 2, None));
-        let text = |text: &str| Query { text: text.to_owned(), endpoints: true, ..Query::default() };
+        assert_eq!(
+            page(Query {
+                before: next,
+                ..Query::default()
+            }),
+            (Some("export_added"), 2, None)
+        );
+        let text = |text: &str| Query {
+            text: text.to_owned(),
+            endpoints: true,
+            ..Query::default()
+        };
         assert_eq!(page(text("ana drain")), (Some("drain_asked"), 1, None));
-        assert_eq!(page(text("endpoints")), (Some("endpoints_changed"), 1, None));
+        assert_eq!(
+            page(text("endpoints")),
+            (Some("endpoints_changed"), 1, None)
+        );
         assert_eq!(page(text("absent")), (None, 0, None));
     }
 }

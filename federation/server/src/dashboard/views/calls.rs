@@ -33,19 +33,23 @@ pub(super) fn rates(
     select: impl Fn(&ClusterId, &ServiceId, Option<&ClusterId>) -> bool,
 ) -> Vec<CallRates> {
     let mut rates = Vec::new();
-    for_each(snapshot, select, |from, (service, to), stats, interval_ms| {
-        let figures = stats.figures(interval_ms);
-        rates.push(CallRates {
-            from: from.to_string(),
-            service: service.to_string(),
-            to: to.as_ref().map(ToString::to_string),
-            per_minute: figures.whole_per_minute(),
-            connections_per_minute: whole_per_minute(stats.connections, interval_ms),
-            failed: figures.failed_share,
-            latency: figures.latency_micros,
-            bytes_per_second: figures.bytes_per_second,
-        });
-    });
+    for_each(
+        snapshot,
+        select,
+        |from, (service, to), stats, interval_ms| {
+            let figures = stats.figures(interval_ms);
+            rates.push(CallRates {
+                from: from.to_string(),
+                service: service.to_string(),
+                to: to.as_ref().map(ToString::to_string),
+                per_minute: figures.whole_per_minute(),
+                connections_per_minute: whole_per_minute(stats.connections, interval_ms),
+                failed: figures.failed_share,
+                latency: figures.latency_micros,
+                bytes_per_second: figures.bytes_per_second,
+            });
+        },
+    );
     rates.sort_by_key(|row| std::cmp::Reverse(row.per_minute));
     rates
 }
@@ -62,7 +66,9 @@ pub(super) fn sums<K: Ord>(
             sums.entry(key).or_default().add(stats, interval_ms);
         }
     });
-    sums.into_iter().map(|(key, rates)| (key, rates.figures())).collect()
+    sums.into_iter()
+        .map(|(key, rates)| (key, rates.figures()))
+        .collect()
 }
 
 /// The last argument of `visit` is the interval in milliseconds.
@@ -75,7 +81,9 @@ fn for_each(
         let sum = snapshot
             .past
             .rates()
-            .imports(from, snapshot.now, |(service, to)| select(from, service, to.as_ref()));
+            .imports(from, snapshot.now, |(service, to)| {
+                select(from, service, to.as_ref())
+            });
         let Some(sum) = sum else { continue };
         for (call, stats) in sum.imports.iter().filter(|(_, stats)| stats.has_calls()) {
             visit(from, call, stats, sum.interval_ms);

@@ -80,7 +80,11 @@ impl From<ServiceLoad> for Load {
             overloaded: load.is_overloaded(),
         };
         let (fits, unserved) = (load.fits(), load.unserved.as_f64());
-        Self { fits, unserved, exporters: load.exporters.into_iter().map(row).collect() }
+        Self {
+            fits,
+            unserved,
+            exporters: load.exporters.into_iter().map(row).collect(),
+        }
     }
 }
 
@@ -94,20 +98,36 @@ impl Losses {
 
     fn simulate(routing: &Routing, max_pairs: usize) -> Self {
         let has_load = |service: &&ServiceId| {
-            declares_capacity(exports(routing, service)) && total_demand(routing, service) > Rate::ZERO
+            declares_capacity(exports(routing, service))
+                && total_demand(routing, service) > Rate::ZERO
         };
         let services: Vec<&ServiceId> = routing.demand.keys().filter(has_load).collect();
         let simulated = select_busiest(routing, services.clone(), max_pairs, |exporters| exporters);
-        let coverage = Coverage { services: services.len(), simulated: simulated.len() };
+        let coverage = Coverage {
+            services: services.len(),
+            simulated: simulated.len(),
+        };
         let mut shortages: BTreeMap<ClusterId, Vec<Shortage>> = BTreeMap::new();
-        for export in simulated.into_iter().flat_map(|service| exports(routing, service)) {
+        for export in simulated
+            .into_iter()
+            .flat_map(|service| exports(routing, service))
+        {
             let load = routing.load_without(&export.service, &export.cluster);
             if !load.fits() {
-                let shortage = Shortage { service: export.service.to_string(), load: load.into() };
-                shortages.entry(export.cluster.clone()).or_default().push(shortage);
+                let shortage = Shortage {
+                    service: export.service.to_string(),
+                    load: load.into(),
+                };
+                shortages
+                    .entry(export.cluster.clone())
+                    .or_default()
+                    .push(shortage);
             }
         }
-        Self { coverage, shortages }
+        Self {
+            coverage,
+            shortages,
+        }
     }
 }
 
@@ -132,7 +152,9 @@ pub(super) fn capacity(snapshot: &DashboardSnapshot, service: &ServiceId) -> Opt
 
 /// The clients of a headless service choose their endpoints, so its capacity has no effect.
 pub(crate) fn declares_capacity<'a>(exports: impl IntoIterator<Item = &'a Export>) -> bool {
-    exports.into_iter().any(|export| export.capacity.is_some() && export.kind != ExportKind::Headless)
+    exports
+        .into_iter()
+        .any(|export| export.capacity.is_some() && export.kind != ExportKind::Headless)
 }
 
 /// The services that can be simulated within `max_pairs`: by utilization, and then by calls, in descending order.
@@ -146,12 +168,23 @@ pub(super) fn select_busiest<'a>(
 ) -> Vec<&'a ServiceId> {
     services.sort_by_cached_key(|service| {
         let calls = total_demand(routing, service);
-        let capacity = exports(routing, service).filter_map(Export::total_capacity).sum();
-        Reverse((ExporterLoad { calls, capacity: Some(capacity) }.utilization(), calls))
+        let capacity = exports(routing, service)
+            .filter_map(Export::total_capacity)
+            .sum();
+        Reverse((
+            ExporterLoad {
+                calls,
+                capacity: Some(capacity),
+            }
+            .utilization(),
+            calls,
+        ))
     });
     services.retain(|service| {
         let pairs = count_pairs(routing, service) * simulations(exports(routing, service).count());
-        let Some(remaining) = max_pairs.checked_sub(pairs) else { return false };
+        let Some(remaining) = max_pairs.checked_sub(pairs) else {
+            return false;
+        };
         max_pairs = remaining;
         true
     });
@@ -162,11 +195,21 @@ pub(super) fn exports<'a>(
     routing: &'a Routing,
     service: &ServiceId,
 ) -> impl Iterator<Item = &'a Export> + use<'a> {
-    routing.view.exports.get(service).into_iter().flat_map(|exporters| exporters.values().map(AsRef::as_ref))
+    routing
+        .view
+        .exports
+        .get(service)
+        .into_iter()
+        .flat_map(|exporters| exporters.values().map(AsRef::as_ref))
 }
 
 pub(super) fn total_demand(routing: &Routing, service: &ServiceId) -> Rate {
-    routing.demand.get(service).into_iter().flat_map(|clients| clients.values().copied()).sum()
+    routing
+        .demand
+        .get(service)
+        .into_iter()
+        .flat_map(|clients| clients.values().copied())
+        .sum()
 }
 
 fn count_pairs(routing: &Routing, service: &ServiceId) -> usize {

@@ -141,9 +141,15 @@ pub(super) fn cluster(
     let cluster = snapshot.state.cluster(id)?;
     let measurements = snapshot.live.of(id);
     let all: Vec<&Export> = snapshot.state.exports().collect();
-    let exports: Vec<&Export> = all.iter().copied().filter(|export| export.cluster == *id).collect();
+    let exports: Vec<&Export> = all
+        .iter()
+        .copied()
+        .filter(|export| export.cluster == *id)
+        .collect();
     let services = all.chunk_by(|a, b| a.service == b.service);
-    let imported = services.filter(|exports| exports.iter().any(|export| export.visible_to(id))).count();
+    let imported = services
+        .filter(|exports| exports.iter().any(|export| export.visible_to(id)))
+        .count();
     let calls = &snapshot.health.calls;
     let export = |export: &&Export| ExportRow {
         service: export.service.to_string(),
@@ -153,14 +159,25 @@ pub(super) fn cluster(
         traffic: cluster.traffic_of(&export.service).get(),
     };
     let mut sorted: Vec<ExportRow> = exports.iter().map(export).collect();
-    sorted.sort_by_key(|row| HealthState::ALL.iter().position(|state| state.as_str() == row.condition));
+    sorted.sort_by_key(|row| {
+        HealthState::ALL
+            .iter()
+            .position(|state| state.as_str() == row.condition)
+    });
     sorted.truncate(MAX_ROWS);
     let unhealthy = calls.unhealthy.iter().filter_map(|(service, callers)| {
         let health = CallerHealth::new(callers.get(id)?);
-        Some(UnhealthyImport { service: service.to_string(), health })
+        Some(UnhealthyImport {
+            service: service.to_string(),
+            health,
+        })
     });
-    let gateways = measurements.iter().flat_map(|measurements| &measurements.gateways);
-    let proxies = measurements.iter().flat_map(|measurements| &measurements.proxies);
+    let gateways = measurements
+        .iter()
+        .flat_map(|measurements| &measurements.gateways);
+    let proxies = measurements
+        .iter()
+        .flat_map(|measurements| &measurements.proxies);
     let proxies = proxies.map(|(name, proxy)| ProxyRow {
         name: name.clone(),
         since: snapshot.health.now.0.saturating_sub(proxy.connected_ms),
@@ -194,13 +211,28 @@ pub(super) fn cluster(
         heard: last_heartbeat(cluster),
         disconnected: match cluster.lease {
             Lease::Expired { at } => Some(at.0),
-            Lease::Held { .. } => snapshot.health.disconnected_agents.get(id).map(|since| since.0),
+            Lease::Held { .. } => snapshot
+                .health
+                .disconnected_agents
+                .get(id)
+                .map(|since| since.0),
         },
         version: snapshot.agent_version(id),
-        agents: measurements.as_ref().map(|measurements| measurements.agents.clone()).unwrap_or_default(),
+        agents: measurements
+            .as_ref()
+            .map(|measurements| measurements.agents.clone())
+            .unwrap_or_default(),
         traffic: cluster.traffic.get(),
-        traffic_to: drain.map(|drain| drain.to.get()).filter(|to| *to != cluster.traffic.get()),
-        problems: snapshot.health.problems.iter().filter(named).map(ProblemRow::from).collect(),
+        traffic_to: drain
+            .map(|drain| drain.to.get())
+            .filter(|to| *to != cluster.traffic.get()),
+        problems: snapshot
+            .health
+            .problems
+            .iter()
+            .filter(named)
+            .map(ProblemRow::from)
+            .collect(),
         gateways: gateways
             .map(|(name, gateway)| GatewayRow {
                 name: name.clone(),
@@ -209,7 +241,9 @@ pub(super) fn cluster(
                 problems: gateway.problems.clone(),
             })
             .collect(),
-        envoys: measurements.as_ref().map_or(0, |measurements| measurements.envoys),
+        envoys: measurements
+            .as_ref()
+            .map_or(0, |measurements| measurements.envoys),
         proxies: proxies.collect(),
         addresses: cluster.gateway_host_ports(),
         connectivity: cluster.connectivity.clone(),
@@ -226,7 +260,11 @@ pub(super) fn cluster(
         links: links.collect(),
         outgoing,
         incoming,
-        drain: if preview_drain { preview(snapshot, id, &exports) } else { None },
+        drain: if preview_drain {
+            preview(snapshot, id, &exports)
+        } else {
+            None
+        },
         drains: drains(snapshot, |drained, _| drained == id),
         loss: loss(snapshot, id, &exports),
         hosts: hosts(snapshot, cluster),
@@ -235,11 +273,22 @@ pub(super) fn cluster(
 
 /// `None` if the cluster exports no service with a capacity.
 fn loss(snapshot: &DashboardSnapshot, id: &ClusterId, exports: &[&Export]) -> Option<Loss> {
-    if !exports.iter().any(|export| declares_capacity(snapshot.state.exports_of(&export.service))) {
+    if !exports
+        .iter()
+        .any(|export| declares_capacity(snapshot.state.exports_of(&export.service)))
+    {
         return None;
     }
     let losses = snapshot.losses();
-    let all = losses.shortages.get(id).map(Vec::as_slice).unwrap_or_default();
+    let all = losses
+        .shortages
+        .get(id)
+        .map(Vec::as_slice)
+        .unwrap_or_default();
     let shortages = all.iter().take(MAX_ROWS).cloned().collect();
-    Some(Loss { coverage: losses.coverage, count: all.len(), shortages })
+    Some(Loss {
+        coverage: losses.coverage,
+        count: all.len(),
+        shortages,
+    })
 }

@@ -37,15 +37,25 @@ pub(super) fn drains(
     let row = |(cluster, scope, drain): (&ClusterId, &DrainScope, &Drain)| ActiveDrain {
         cluster: cluster.clone(),
         scope: scope.clone(),
-        traffic: snapshot.state.cluster(cluster).map(|it| it.traffic_in(scope)).unwrap_or_default(),
+        traffic: snapshot
+            .state
+            .cluster(cluster)
+            .map(|it| it.traffic_in(scope))
+            .unwrap_or_default(),
         to: drain.to,
         completes: drain.at.plus(drain.duration_ms).0,
         expires: drain.expires_at().map(|at| at.0),
         max_error_increase: drain.options.max_error_increase,
         closes: drain.closes_at().map(|at| at.0),
-        connections: snapshot.live.of(cluster).and_then(|it| it.drained_connections.get(scope).copied()),
+        connections: snapshot
+            .live
+            .of(cluster)
+            .and_then(|it| it.drained_connections.get(scope).copied()),
     };
-    let selected = snapshot.state.all_drains().filter(|(cluster, scope, _)| select(cluster, scope));
+    let selected = snapshot
+        .state
+        .all_drains()
+        .filter(|(cluster, scope, _)| select(cluster, scope));
     selected.take(MAX_DRAINS).map(row).collect()
 }
 
@@ -62,33 +72,42 @@ mod tests {
     #[test]
     fn pages_show_the_drains_of_services_and_zones() {
         let mut clusterset = TestState::new(&["east", "west"]);
-        clusterset.export("west", "demo/a", 1, 1).export("west", "demo/b", 1, 1);
+        clusterset
+            .export("west", "demo/a", 1, 1)
+            .export("west", "demo/b", 1, 1);
         let options = DrainOptions {
             expires_after_ms: Some(60_000),
             max_error_increase: Some(10),
             close_after_ms: Some(30_000),
         };
-        clusterset.start_drain("west", "demo/a", options).start_drain(
-            "east",
-            "zone=a",
-            DrainOptions::default(),
-        );
+        clusterset
+            .start_drain("west", "demo/a", options)
+            .start_drain("east", "zone=a", DrainOptions::default());
         let snapshot = clusterset.snapshot();
-        let measured =
-            Measurements { drained_connections: [(parse("demo/a"), 3)].into(), ..Measurements::default() };
+        let measured = Measurements {
+            drained_connections: [(parse("demo/a"), 3)].into(),
+            ..Measurements::default()
+        };
         snapshot.live.record(&parse("west"), measured, snapshot.now);
-        let render = |view: View| serde_json::from_slice::<Value>(&view.json(&snapshot).unwrap()).unwrap();
+        let render =
+            |view: View| serde_json::from_slice::<Value>(&view.json(&snapshot).unwrap()).unwrap();
 
         let expected = json!([{
             "cluster": "west", "scope": "demo/a", "traffic": 0, "to": 0, "completes": START, "expires": START + 60_000,
             "max_error_increase": 10, "closes": START + 30_000, "connections": 3,
         }]);
         let west = render(View::Cluster(parse("west"), false));
-        assert_eq!((&west["drains"], &west["traffic"]), (&expected, &json!(100)));
+        assert_eq!(
+            (&west["drains"], &west["traffic"]),
+            (&expected, &json!(100))
+        );
         assert_eq!(render(View::Overview)["drains"][0]["scope"], "zone=a");
         for (service, drains, traffic) in [("demo/a", expected, 0), ("demo/b", json!([]), 100)] {
             let page = render(View::Service(parse(service), None));
-            assert_eq!((&page["drains"], &page["exporters"][0]["traffic"]), (&drains, &json!(traffic)));
+            assert_eq!(
+                (&page["drains"], &page["exporters"][0]["traffic"]),
+                (&drains, &json!(traffic))
+            );
         }
     }
 }

@@ -111,9 +111,15 @@ impl Query {
 pub(super) fn graph<'a>(reports: &'a [TrafficReport], query: &Query) -> GraphPage<'a> {
     let mut by = query.grouping.unwrap_or(Grouping::Service);
     let mut graph = query.select(reports, by);
-    let namespaces: BTreeSet<&str> =
-        graph.nodes.keys().map(|node| node.namespace).filter(|name| !name.is_empty()).collect();
-    let selects_all = [&query.namespace, &query.text, &query.node].iter().all(|filter| filter.is_empty());
+    let namespaces: BTreeSet<&str> = graph
+        .nodes
+        .keys()
+        .map(|node| node.namespace)
+        .filter(|name| !name.is_empty())
+        .collect();
+    let selects_all = [&query.namespace, &query.text, &query.node]
+        .iter()
+        .all(|filter| filter.is_empty());
     if query.grouping.is_none()
         && selects_all
         && graph.edges.len() > MAX_READABLE_EDGES
@@ -128,9 +134,15 @@ pub(super) fn graph<'a>(reports: &'a [TrafficReport], query: &Query) -> GraphPag
         std::cmp::Reverse((traffic.figures().failed_share, traffic.total))
     });
     edges.truncate(MAX_EDGES);
-    let ends: BTreeSet<Node<'_>> = edges.iter().flat_map(|((from, to), _)| [*from, *to]).collect();
-    let nodes =
-        graph.nodes.into_iter().filter(|(node, _)| ends.contains(node)).map(|(node, traffic)| NodeRow {
+    let ends: BTreeSet<Node<'_>> = edges
+        .iter()
+        .flat_map(|((from, to), _)| [*from, *to])
+        .collect();
+    let nodes = graph
+        .nodes
+        .into_iter()
+        .filter(|(node, _)| ends.contains(node))
+        .map(|(node, traffic)| NodeRow {
             id: node.to_string(),
             node,
             clusters: traffic.clusters,
@@ -152,7 +164,9 @@ pub(super) fn graph<'a>(reports: &'a [TrafficReport], query: &Query) -> GraphPag
         edges: edges.collect(),
         found,
         truncated: reports.iter().any(|report| report.is_truncated),
-        clusters: workloads.filter_map(|workload| workload.cluster.as_ref()).collect(),
+        clusters: workloads
+            .filter_map(|workload| workload.cluster.as_ref())
+            .collect(),
         namespaces,
     }
 }

@@ -80,16 +80,23 @@ pub(super) fn present(
     to: &ClusterId,
 ) -> Option<(LinkSample, u8)> {
     let measurements = snapshot.live.of(from);
-    if measurements.as_ref().is_some_and(|measurements| measurements.gateways_stopped()) {
+    if measurements
+        .as_ref()
+        .is_some_and(|measurements| measurements.gateways_stopped())
+    {
         return None;
     }
     let inputs = snapshot.inputs(from);
     let link = inputs.links.get(to)?;
     let replicated = || {
-        let round_trip_micros = link
-            .round_trip
-            .map(|Percentiles { p50, p90, p99 }| [p50, p90, p99].map(|round_trip| round_trip.micros()));
-        LinkSample { reachable: link.is_reachable(), round_trip_micros, ..LinkSample::default() }
+        let round_trip_micros = link.round_trip.map(|Percentiles { p50, p90, p99 }| {
+            [p50, p90, p99].map(|round_trip| round_trip.micros())
+        });
+        LinkSample {
+            reachable: link.is_reachable(),
+            round_trip_micros,
+            ..LinkSample::default()
+        }
     };
     let measured = measurements.and_then(|measurements| measurements.links.get(to).cloned());
     Some((measured.unwrap_or_else(replicated), link.loss_percent))
@@ -97,12 +104,19 @@ pub(super) fn present(
 
 /// The path between two clusters at present, regardless of failover policies: `reverse`, `relay south` or `no path`. `None` if it is
 /// direct, which keeps the JSON small.
-pub(super) fn indirect_path(snapshot: &DashboardSnapshot, from: &Cluster, to: &Cluster) -> Option<String> {
+pub(super) fn indirect_path(
+    snapshot: &DashboardSnapshot,
+    from: &Cluster,
+    to: &Cluster,
+) -> Option<String> {
     if from.id == to.id || (!to.has_no_inbound() && to.named_relays().next().is_none()) {
         return None;
     }
     let inputs = snapshot.inputs(&from.id);
-    let working = inputs.links.get(&to.id).map_or(&[][..], |link| &link.relays);
+    let working = inputs
+        .links
+        .get(&to.id)
+        .map_or(&[][..], |link| &link.relays);
     let paths = match working {
         [] => to.paths_from(from, &snapshot.clusters),
         relays => relays.iter().cloned().map(Path::Relay).collect(),
@@ -120,7 +134,10 @@ pub(super) fn indirect_path(snapshot: &DashboardSnapshot, from: &Cluster, to: &C
 }
 
 /// The latency of all pairs; `None` if a requested cluster does not exist.
-pub(super) fn latency(snapshot: &DashboardSnapshot, requested: Option<&ClusterPair>) -> Option<Latency> {
+pub(super) fn latency(
+    snapshot: &DashboardSnapshot,
+    requested: Option<&ClusterPair>,
+) -> Option<Latency> {
     let mut clusters: Vec<&Cluster> = snapshot.state.clusters().collect();
     clusters.sort_by(|a, b| (&a.region, &a.id).cmp(&(&b.region, &b.id)));
     let row = |from: &&Cluster| {
@@ -138,7 +155,10 @@ pub(super) fn latency(snapshot: &DashboardSnapshot, requested: Option<&ClusterPa
             if !(exists(from) && exists(to)) {
                 return None;
             }
-            Some([link_details(snapshot, from, to), link_details(snapshot, to, from)])
+            Some([
+                link_details(snapshot, from, to),
+                link_details(snapshot, to, from),
+            ])
         }
     };
     let cluster_ref = |cluster: &&Cluster| ClusterRef {
@@ -146,10 +166,18 @@ pub(super) fn latency(snapshot: &DashboardSnapshot, requested: Option<&ClusterPa
         region: cluster.region.as_ref().map(ToString::to_string),
         connectivity: cluster.connectivity.clone(),
     };
-    let paths_of = |from: &&Cluster| clusters.iter().map(|to| indirect_path(snapshot, from, to)).collect();
+    let paths_of = |from: &&Cluster| {
+        clusters
+            .iter()
+            .map(|to| indirect_path(snapshot, from, to))
+            .collect()
+    };
     let calls = sums(snapshot, |from, (_, to)| Some((from.clone(), to.clone()?)));
     let calls_of = |from: &&Cluster| {
-        clusters.iter().map(|to| calls.get(&(from.id.clone(), to.id.clone())).copied()).collect()
+        clusters
+            .iter()
+            .map(|to| calls.get(&(from.id.clone(), to.id.clone())).copied())
+            .collect()
     };
     let ids = clusters.iter().map(|cluster| &cluster.id).collect();
     let flows = flows::between(&ids, &snapshot.live, &snapshot.past, snapshot.now);
@@ -173,26 +201,51 @@ pub(super) fn latency(snapshot: &DashboardSnapshot, requested: Option<&ClusterPa
 fn link_details(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId) -> LinkDetails {
     let present = present(snapshot, from, to);
     let history = snapshot.past.links().of(&(from.clone(), to.clone()));
-    let recovery = snapshot.inputs(from).links.get(to).map(|link| link.recovery);
+    let recovery = snapshot
+        .inputs(from)
+        .links
+        .get(to)
+        .map(|link| link.recovery);
     let mut points = Vec::new();
     let (mut probes, mut lost, mut before) = (0, 0, None::<LinkSample>);
     let call_history = history.iter().map(|(.., calls)| *calls).collect();
-    let failovers = snapshot.past.failovers().between(from, to).take(MAX_FAILOVERS).cloned().collect();
+    let failovers = snapshot
+        .past
+        .failovers()
+        .between(from, to)
+        .take(MAX_FAILOVERS)
+        .cloned()
+        .collect();
     for (at, sample, _) in history {
         // Gateways count from their start, so a lower number means that one was restarted.
         let since = |now: u64, then: u64| now.checked_sub(then).unwrap_or(now);
-        let [sent, missing] = before
-            .map_or([0, 0], |before| [since(sample.probes, before.probes), since(sample.lost, before.lost)]);
+        let [sent, missing] = before.map_or([0, 0], |before| {
+            [
+                since(sample.probes, before.probes),
+                since(sample.lost, before.lost),
+            ]
+        });
         (probes, lost) = (probes + sent, lost + missing);
         let [p50, p90, p99] = sample.round_trip_micros.unwrap_or_default();
-        points.push((at.0, p50, p90, p99, percent(missing, sent), sample.reachable));
+        points.push((
+            at.0,
+            p50,
+            p90,
+            p99,
+            percent(missing, sent),
+            sample.reachable,
+        ));
         before = Some(sample);
     }
     LinkDetails {
         from: from.to_string(),
         to: to.to_string(),
-        spread: present.as_ref().and_then(|(sample, _)| sample.round_trip_micros),
-        lost: present.as_ref().map_or(0, |(_, loss_percent)| *loss_percent),
+        spread: present
+            .as_ref()
+            .and_then(|(sample, _)| sample.round_trip_micros),
+        lost: present
+            .as_ref()
+            .map_or(0, |(_, loss_percent)| *loss_percent),
         answers: present.is_none_or(|(sample, _)| sample.reachable),
         since: match recovery {
             Some(Recovery::Down { since }) => Some(since.0),
@@ -226,30 +279,50 @@ mod tests {
         let link = |micros: u32, recovery| {
             let round_trip = RoundTrip::from(micros);
             Link {
-                round_trip: Some(Percentiles { p50: round_trip, p90: round_trip, p99: round_trip }),
+                round_trip: Some(Percentiles {
+                    p50: round_trip,
+                    p90: round_trip,
+                    p99: round_trip,
+                }),
                 loss_percent: 3,
                 recovery,
                 relays: Vec::new(),
             }
         };
-        let lost = Recovery::Down { since: UnixMillis(7) };
+        let lost = Recovery::Down {
+            since: UnixMillis(7),
+        };
         let links = [
             ("west".parse().unwrap(), link(82_000, Recovery::Stable)),
             ("south".parse().unwrap(), link(1_000, lost)),
         ];
-        let inputs = Arc::new(FailoverInputs { links: links.into(), ..FailoverInputs::default() });
+        let inputs = Arc::new(FailoverInputs {
+            links: links.into(),
+            ..FailoverInputs::default()
+        });
         let instance = "0".repeat(32).parse().unwrap();
-        clusterset.apply(Command::PutFailoverInputs { cluster: "east".parse().unwrap(), instance, inputs });
+        clusterset.apply(Command::PutFailoverInputs {
+            cluster: "east".parse().unwrap(),
+            instance,
+            inputs,
+        });
         let snapshot = clusterset.snapshot();
         let requested = ("east".parse().unwrap(), "south".parse().unwrap());
         let latency = latency(&snapshot, Some(&requested)).unwrap();
         assert_eq!(
             latency.rows[0],
-            [None, Some(LinkSummary(Some(1_000), 3, false)), Some(LinkSummary(Some(82_000), 3, true))]
+            [
+                None,
+                Some(LinkSummary(Some(1_000), 3, false)),
+                Some(LinkSummary(Some(82_000), 3, true))
+            ]
         );
         assert_eq!(latency.rows[1], [None; 3]);
         let [there, back] = latency.pair.unwrap();
-        assert_eq!((there.answers, there.since, back.spread), (false, Some(7), None));
+        assert_eq!(
+            (there.answers, there.since, back.spread),
+            (false, Some(7), None)
+        );
         let absent = ("east".parse().unwrap(), "absent".parse().unwrap());
         assert!(super::latency(&snapshot, Some(&absent)).is_none());
     }

@@ -169,15 +169,22 @@ pub(super) fn overview(snapshot: &DashboardSnapshot) -> Overview {
     let catalog = snapshot.catalog();
     let edges = snapshot.past.rates().edges(TimeRange::MINUTE, snapshot.now);
     let totals = Totals::new(&edges);
-    let mut clusters: Vec<ClusterRow> =
-        snapshot.state.clusters().map(|cluster| cluster_row(snapshot, cluster, &totals)).collect();
+    let mut clusters: Vec<ClusterRow> = snapshot
+        .state
+        .clusters()
+        .map(|cluster| cluster_row(snapshot, cluster, &totals))
+        .collect();
     clusters.sort_by(|a, b| (a.standing, &a.region, &a.id).cmp(&(b.standing, &b.region, &b.id)));
     let mut events = timeline::events(&snapshot.state);
     let mut entries = timeline::entries(snapshot, &events);
     entries.truncate(MAX_EVENTS);
     events.reverse();
     events.truncate(MAX_EVENTS);
-    let unreachable_servers = snapshot.member_answers.values().filter(|answer| answer.is_err()).count();
+    let unreachable_servers = snapshot
+        .member_answers
+        .values()
+        .filter(|answer| answer.is_err())
+        .count();
     Overview {
         clusterset: snapshot.server.clusterset.clone(),
         problems: problems(snapshot),
@@ -190,7 +197,10 @@ pub(super) fn overview(snapshot: &DashboardSnapshot) -> Overview {
         services: catalog.services.len(),
         services_down: count(snapshot, HealthState::Down),
         services_weak: count(snapshot, HealthState::Degraded),
-        exports: catalog.clusters_by_id.values().fold(0, |sum, summary| sum.saturating_add(summary.exports)),
+        exports: catalog
+            .clusters_by_id
+            .values()
+            .fold(0, |sum, summary| sum.saturating_add(summary.exports)),
         calls: totals.all.figures(),
         security: totals
             .by_security
@@ -209,10 +219,17 @@ fn summarize_losses(snapshot: &DashboardSnapshot) -> LossSummary {
     let row = |(cluster, shortages): (&ClusterId, &Vec<Shortage>)| LossRow {
         cluster: cluster.clone(),
         count: shortages.len(),
-        services: shortages.iter().take(MAX_NAMED_SERVICES).map(|it| it.service.clone()).collect(),
+        services: shortages
+            .iter()
+            .take(MAX_NAMED_SERVICES)
+            .map(|it| it.service.clone())
+            .collect(),
     };
     let losses = snapshot.losses();
-    LossSummary { coverage: losses.coverage, clusters: losses.shortages.iter().map(row).collect() }
+    LossSummary {
+        coverage: losses.coverage,
+        clusters: losses.shortages.iter().map(row).collect(),
+    }
 }
 
 #[derive(Default)]
@@ -228,16 +245,33 @@ impl<'a> Totals<'a> {
         for (edge, stats, interval_ms) in federation_model::graph::all_edges(clusters) {
             totals.all.add(stats, interval_ms);
             // A client without a certificate counts for the cluster of its server.
-            let client = edge.source.cluster.as_ref().or(edge.destination.cluster.as_ref());
-            totals.by_client.entry(client).or_default().add(stats, interval_ms);
-            totals.by_security.entry(edge.security).or_default().add(stats, interval_ms);
+            let client = edge
+                .source
+                .cluster
+                .as_ref()
+                .or(edge.destination.cluster.as_ref());
+            totals
+                .by_client
+                .entry(client)
+                .or_default()
+                .add(stats, interval_ms);
+            totals
+                .by_security
+                .entry(edge.security)
+                .or_default()
+                .add(stats, interval_ms);
         }
         totals
     }
 }
 
 fn cluster_row(snapshot: &DashboardSnapshot, cluster: &Cluster, totals: &Totals<'_>) -> ClusterRow {
-    let summary = snapshot.catalog().clusters_by_id.get(&cluster.id).copied().unwrap_or_default();
+    let summary = snapshot
+        .catalog()
+        .clusters_by_id
+        .get(&cluster.id)
+        .copied()
+        .unwrap_or_default();
     let drain = snapshot.state.drains().get(&cluster.id);
     ClusterRow {
         id: cluster.id.to_string(),
@@ -250,13 +284,21 @@ fn cluster_row(snapshot: &DashboardSnapshot, cluster: &Cluster, totals: &Totals<
         ready: summary.ready,
         total: summary.total,
         traffic: cluster.traffic.get(),
-        traffic_to: drain.map(|drain| drain.to.get()).filter(|to| *to != cluster.traffic.get()),
+        traffic_to: drain
+            .map(|drain| drain.to.get())
+            .filter(|to| *to != cluster.traffic.get()),
         gateways: cluster.gateways.len(),
-        running_gateways: snapshot
-            .live
-            .of(&cluster.id)
-            .map(|it| it.gateways.values().filter(|gateway| gateway.connected).count()),
-        calls: totals.by_client.get(&Some(&cluster.id)).map(Rates::figures).unwrap_or_default(),
+        running_gateways: snapshot.live.of(&cluster.id).map(|it| {
+            it.gateways
+                .values()
+                .filter(|gateway| gateway.connected)
+                .count()
+        }),
+        calls: totals
+            .by_client
+            .get(&Some(&cluster.id))
+            .map(Rates::figures)
+            .unwrap_or_default(),
         version: snapshot.agent_version(&cluster.id),
     }
 }
@@ -274,7 +316,13 @@ mod tests {
         let order: Vec<(&str, ClusterState, u8)> = overview
             .clusters
             .iter()
-            .map(|cluster_row| (cluster_row.id.as_str(), cluster_row.standing, cluster_row.traffic))
+            .map(|cluster_row| {
+                (
+                    cluster_row.id.as_str(),
+                    cluster_row.standing,
+                    cluster_row.traffic,
+                )
+            })
             .collect();
         assert_eq!(
             order,

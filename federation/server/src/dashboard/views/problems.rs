@@ -63,8 +63,19 @@ impl From<&Problem> for ProblemRow {
 
 /// The highest severity of the problems that a cluster causes.
 pub(super) fn severity_of(snapshot: &DashboardSnapshot, cluster: &ClusterId) -> Option<Severity> {
-    let causes = |problem: &&Problem| problem.clusters().iter().any(|name| name == cluster.as_str());
-    snapshot.health.problems.iter().filter(causes).map(Problem::severity).min()
+    let causes = |problem: &&Problem| {
+        problem
+            .clusters()
+            .iter()
+            .any(|name| name == cluster.as_str())
+    };
+    snapshot
+        .health
+        .problems
+        .iter()
+        .filter(causes)
+        .map(Problem::severity)
+        .min()
 }
 
 /// All problems, worst first.
@@ -154,7 +165,10 @@ mod tests {
     use crate::dashboard::test_state::TestState;
 
     fn texts(snapshot: &DashboardSnapshot) -> Vec<(bool, String)> {
-        problems(snapshot).into_iter().map(|row| (row.grave, row.text)).collect()
+        problems(snapshot)
+            .into_iter()
+            .map(|row| (row.grave, row.text))
+            .collect()
     }
 
     #[test]
@@ -170,7 +184,10 @@ mod tests {
                 "cluster west is disconnected: last heartbeat 0 ms ago; its 1 export is used as last resort",
             ),
         ];
-        assert_eq!(texts(&clusterset.snapshot()), expected.map(|(grave, text)| (grave, text.to_owned())));
+        assert_eq!(
+            texts(&clusterset.snapshot()),
+            expected.map(|(grave, text)| (grave, text.to_owned()))
+        );
     }
 
     #[test]
@@ -178,17 +195,27 @@ mod tests {
         let mut clusterset = TestState::new(&["east", "south", "west"]);
         clusterset.export("west", "demo/a", 2, 2);
         for from in ["east", "south"] {
-            let recovery = Recovery::Down { since: UnixMillis(1) };
-            let link = Link { round_trip: None, loss_percent: 100, recovery, relays: Vec::new() };
+            let recovery = Recovery::Down {
+                since: UnixMillis(1),
+            };
+            let link = Link {
+                round_trip: None,
+                loss_percent: 100,
+                recovery,
+                relays: Vec::new(),
+            };
             let inputs = FailoverInputs {
                 links: [("west".parse().unwrap(), link)].into(),
                 ..FailoverInputs::default()
             };
             let (cluster, instance) = (from.parse().unwrap(), "0".repeat(32).parse().unwrap());
-            clusterset.apply(Command::PutFailoverInputs { cluster, instance, inputs: Arc::new(inputs) });
+            clusterset.apply(Command::PutFailoverInputs {
+                cluster,
+                instance,
+                inputs: Arc::new(inputs),
+            });
         }
-        let text =
-            "the east-west gateways of west do not respond to east and south: traffic fails for demo/a";
+        let text = "the east-west gateways of west do not respond to east and south: traffic fails for demo/a";
         assert_eq!(texts(&clusterset.snapshot()), [(true, text.to_owned())]);
     }
 }

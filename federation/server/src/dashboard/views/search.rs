@@ -20,29 +20,42 @@ pub(super) struct Found {
 /// Objects whose names contain all words of `text`, which is in lower case.
 pub(super) fn search(snapshot: &DashboardSnapshot, text: &str) -> Vec<Found> {
     let words: Vec<&str> = text.split_whitespace().collect();
-    let matches =
-        |name: &str| !words.is_empty() && words.iter().all(|word| name.to_lowercase().contains(word));
-    let clusters = snapshot
-        .state
-        .clusters()
-        .map(|cluster| ("cluster", cluster.id.to_string(), format!("clusters/{}", cluster.id)));
-    let services = snapshot
-        .catalog()
-        .services
-        .iter()
-        .map(|service| ("service", service.text.clone(), format!("services/{}", service.text)));
-    let servers = snapshot
-        .raft
-        .members
-        .iter()
-        .map(|member| ("server", format!("server {}", member.id), "servers".to_owned()));
-    let domains = snapshot
-        .state
-        .bundles()
-        .map(|bundle| ("trust domain", bundle.trust_domain.to_string(), "trust".to_owned()));
+    let matches = |name: &str| {
+        !words.is_empty() && words.iter().all(|word| name.to_lowercase().contains(word))
+    };
+    let clusters = snapshot.state.clusters().map(|cluster| {
+        (
+            "cluster",
+            cluster.id.to_string(),
+            format!("clusters/{}", cluster.id),
+        )
+    });
+    let services = snapshot.catalog().services.iter().map(|service| {
+        (
+            "service",
+            service.text.clone(),
+            format!("services/{}", service.text),
+        )
+    });
+    let servers = snapshot.raft.members.iter().map(|member| {
+        (
+            "server",
+            format!("server {}", member.id),
+            "servers".to_owned(),
+        )
+    });
+    let domains = snapshot.state.bundles().map(|bundle| {
+        (
+            "trust domain",
+            bundle.trust_domain.to_string(),
+            "trust".to_owned(),
+        )
+    });
     let all = clusters.chain(servers).chain(domains).chain(services);
     let found = all.filter(|(_, name, _)| matches(name)).take(MAX_RESULTS);
-    found.map(|(kind, name, page)| Found { kind, name, page }).collect()
+    found
+        .map(|(kind, name, page)| Found { kind, name, page })
+        .collect()
 }
 
 #[cfg(test)]
@@ -56,11 +69,20 @@ mod tests {
         clusterset.export("west", "demo/west-echo", 1, 1);
         let snapshot = clusterset.snapshot();
         let found = |text: &str| -> Vec<(&str, String)> {
-            search(&snapshot, text).into_iter().map(|found| (found.kind, found.page)).collect()
+            search(&snapshot, text)
+                .into_iter()
+                .map(|found| (found.kind, found.page))
+                .collect()
         };
         let cluster = ("cluster", "clusters/west".to_owned());
-        assert_eq!(found("west"), [cluster, ("service", "services/demo/west-echo".to_owned())]);
-        assert_eq!(found("demo echo"), [("service", "services/demo/west-echo".to_owned())]);
+        assert_eq!(
+            found("west"),
+            [cluster, ("service", "services/demo/west-echo".to_owned())]
+        );
+        assert_eq!(
+            found("demo echo"),
+            [("service", "services/demo/west-echo".to_owned())]
+        );
         assert_eq!(found(" "), []);
     }
 }

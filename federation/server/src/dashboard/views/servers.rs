@@ -69,7 +69,11 @@ pub(super) fn servers(snapshot: &DashboardSnapshot) -> Servers {
         me: raft.leadership.me.0,
         leader: raft.leadership.leader.map(|leader| leader.0),
         term: raft.leadership.term,
-        members: raft.members.iter().map(|member| to_member(snapshot, member)).collect(),
+        members: raft
+            .members
+            .iter()
+            .map(|member| to_member(snapshot, member))
+            .collect(),
         log: Log {
             last: raft.last_log_index,
             applied: raft.revision.0,
@@ -95,17 +99,26 @@ pub(super) fn servers(snapshot: &DashboardSnapshot) -> Servers {
 fn to_member(snapshot: &DashboardSnapshot, member: &MemberStatus) -> Member {
     let non_empty = |text: &String| (!text.is_empty()).then(|| text.clone());
     let (applied, version, silent) = match snapshot.member_answers.get(&member.id) {
-        _ if member.id == snapshot.raft.leadership.me => {
-            (Some(snapshot.raft.revision.0), Some(snapshot.server.version.clone()), None)
-        }
-        Some(Ok(answer)) => (Some(answer.revision.0).filter(|at| *at > 0), non_empty(&answer.version), None),
+        _ if member.id == snapshot.raft.leadership.me => (
+            Some(snapshot.raft.revision.0),
+            Some(snapshot.server.version.clone()),
+            None,
+        ),
+        Some(Ok(answer)) => (
+            Some(answer.revision.0).filter(|at| *at > 0),
+            non_empty(&answer.version),
+            None,
+        ),
         Some(Err(why)) => (member.matched, None, Some(why.clone())),
         None => (member.matched, None, None),
     };
     let round_trips = if member.id == snapshot.raft.leadership.me {
         Some(&snapshot.raft.round_trips)
     } else {
-        snapshot.member_answers.get(&member.id).and_then(|answer| Some(&answer.as_ref().ok()?.round_trips))
+        snapshot
+            .member_answers
+            .get(&member.id)
+            .and_then(|answer| Some(&answer.as_ref().ok()?.round_trips))
     };
     Member {
         id: member.id.0,
@@ -153,14 +166,23 @@ mod tests {
             round_trips,
             ..MemberInfo::default()
         };
-        snapshot.member_answers =
-            [(ServerId(2), Ok(answer)), (ServerId(3), Err("refused".to_owned()))].into();
+        snapshot.member_answers = [
+            (ServerId(2), Ok(answer)),
+            (ServerId(3), Err("refused".to_owned())),
+        ]
+        .into();
         let servers = servers(&snapshot);
         assert_eq!(servers.members[1].round_trip_micros, [(1, 80_000)].into());
         let rows: Vec<(Option<u64>, Option<&str>, Option<&str>)> = servers
             .members
             .iter()
-            .map(|member| (member.applied, member.version.as_deref(), member.silent.as_deref()))
+            .map(|member| {
+                (
+                    member.applied,
+                    member.version.as_deref(),
+                    member.silent.as_deref(),
+                )
+            })
             .collect();
         assert_eq!(
             rows,

@@ -9,7 +9,8 @@ use std::num::NonZeroU16;
 
 use federation_model::health::{CallHealth, HealthState};
 use federation_model::{
-    Cluster, ClusterId, EndpointList, Export, ExportKind, ExportScope, Import, ServiceId, SpiffeId, Zone,
+    Cluster, ClusterId, EndpointList, Export, ExportKind, ExportScope, Import, ServiceId, SpiffeId,
+    Zone,
 };
 use serde::Serialize;
 
@@ -72,7 +73,11 @@ pub(super) struct CallerHealth {
 impl CallerHealth {
     pub(super) fn new(health: &CallHealth) -> Self {
         let reason = health.cause.map(|_| health.to_string());
-        Self { state: health.state.as_str(), reason, since: health.since.map(|since| since.0) }
+        Self {
+            state: health.state.as_str(),
+            reason,
+            since: health.since.map(|since| since.0),
+        }
     }
 }
 
@@ -127,8 +132,12 @@ pub(super) fn service(
 ) -> Option<Service> {
     let exports: Vec<&Export> = snapshot.state.exports_of(id).collect();
     let import = Import::merge(exports.iter().copied())?;
-    let offered = |requested: NonZeroU16| import.ports.iter().find(|port| port.port.port == requested);
-    let selected = port.and_then(offered).or_else(|| import.ports.first()).map(|port| port.port.clone());
+    let offered =
+        |requested: NonZeroU16| import.ports.iter().find(|port| port.port.port == requested);
+    let selected = port
+        .and_then(offered)
+        .or_else(|| import.ports.first())
+        .map(|port| port.port.clone());
     let conflict = |(conflict, clusters): (&federation_model::import::Conflict, _)| Conflict {
         reason: conflict.reason(),
         clusters: names(clusters),
@@ -154,21 +163,35 @@ pub(super) fn service(
         vip: if headless { None } else { vip(snapshot, id) },
         headless,
         conflicts: import.conflicts.iter().map(conflict).collect(),
-        exporters: exports.iter().map(|export| exporter(snapshot, export)).collect(),
+        exporters: exports
+            .iter()
+            .map(|export| exporter(snapshot, export))
+            .collect(),
         ports: import
             .ports
             .iter()
-            .map(|port| Port { port: port.port.port.get(), text: port.port.to_string() })
+            .map(|port| Port {
+                port: port.port.port.get(),
+                text: port.port.to_string(),
+            })
             .collect(),
         port: selected.as_ref().map(|port| port.port.get()),
         ways,
-        rules: selected.as_ref().map(|port| rules(snapshot, id, port.port)).unwrap_or_default(),
+        rules: selected
+            .as_ref()
+            .map(|port| rules(snapshot, id, port.port))
+            .unwrap_or_default(),
         access: access(snapshot, id),
         callers: callers(snapshot, id, &exports),
-        failures: selected.map(|port| failures(snapshot, &exports, &port)).unwrap_or_default(),
+        failures: selected
+            .map(|port| failures(snapshot, &exports, &port))
+            .unwrap_or_default(),
         capacity: capacity(snapshot, id),
         drains: drains(snapshot, |cluster, scope| {
-            snapshot.state.export(id, cluster).is_some_and(|export| scope.affects(export))
+            snapshot
+                .state
+                .export(id, cluster)
+                .is_some_and(|export| scope.affects(export))
         }),
         calls: rates(snapshot, |_, service, _| service == id),
         history: history(snapshot, id),
@@ -182,9 +205,19 @@ fn callers(
     exports: &[&Export],
 ) -> BTreeMap<String, CallerHealth> {
     let of = |client: &Cluster| {
-        exports.iter().find(|export| export.visible_to(&client.id))?;
-        let healthy = CallerHealth { state: HealthState::Healthy.as_str(), reason: None, since: None };
-        let health = snapshot.health.calls.of(id, &client.id).map_or(healthy, CallerHealth::new);
+        exports
+            .iter()
+            .find(|export| export.visible_to(&client.id))?;
+        let healthy = CallerHealth {
+            state: HealthState::Healthy.as_str(),
+            reason: None,
+            since: None,
+        };
+        let health = snapshot
+            .health
+            .calls
+            .of(id, &client.id)
+            .map_or(healthy, CallerHealth::new);
         Some((client.id.to_string(), health))
     };
     snapshot.state.clusters().filter_map(of).collect()
@@ -199,7 +232,9 @@ fn exporter(snapshot: &DashboardSnapshot, export: &Export) -> Exporter {
     Exporter {
         cluster: export.cluster.to_string(),
         standing: cluster.map(ClusterState::of),
-        region: cluster.and_then(|cluster| cluster.region.as_ref()).map(ToString::to_string),
+        region: cluster
+            .and_then(|cluster| cluster.region.as_ref())
+            .map(ToString::to_string),
         heard: cluster.map(last_heartbeat),
         ready: export.ready(),
         total: export.total(),
@@ -215,15 +250,25 @@ fn exporter(snapshot: &DashboardSnapshot, export: &Export) -> Exporter {
 }
 
 fn endpoints(export: &Export) -> Vec<ExportedEndpoint> {
-    let mut listed: Vec<_> = export.endpoint_list.iter().flat_map(EndpointList::endpoints).collect();
+    let mut listed: Vec<_> = export
+        .endpoint_list
+        .iter()
+        .flat_map(EndpointList::endpoints)
+        .collect();
     listed.sort_by_key(|(_, endpoint)| std::cmp::Reverse(endpoint.state));
-    let shown = listed.into_iter().take(MAX_ENDPOINTS).map(|(id, endpoint)| ExportedEndpoint {
-        name: endpoint.hostname.as_ref().map_or_else(|| id.to_string(), ToString::to_string),
-        state: endpoint.state.as_str(),
-        zone: endpoint.zone.clone(),
-        identity: endpoint.class.identity.clone(),
-        labels: endpoint.class.pod_labels(),
-    });
+    let shown = listed
+        .into_iter()
+        .take(MAX_ENDPOINTS)
+        .map(|(id, endpoint)| ExportedEndpoint {
+            name: endpoint
+                .hostname
+                .as_ref()
+                .map_or_else(|| id.to_string(), ToString::to_string),
+            state: endpoint.state.as_str(),
+            zone: endpoint.zone.clone(),
+            identity: endpoint.class.identity.clone(),
+            labels: endpoint.class.pod_labels(),
+        });
     shown.collect()
 }
 
@@ -239,8 +284,11 @@ mod tests {
             .ways
             .iter()
             .map(|routing| {
-                let places =
-                    routing.places.iter().map(|p| (p.cluster.as_str(), p.share, p.why.as_str())).collect();
+                let places = routing
+                    .places
+                    .iter()
+                    .map(|p| (p.cluster.as_str(), p.share, p.why.as_str()))
+                    .collect();
                 (routing.from.iter().map(String::as_str).collect(), places)
             })
             .collect()
@@ -249,7 +297,12 @@ mod tests {
     #[test]
     fn client_clusters_with_the_same_routing_are_merged() {
         let mut clusterset = TestState::new(&["east", "north", "south", "west"]);
-        for (cluster, region) in [("east", "eu"), ("north", "eu"), ("south", "us"), ("west", "us")] {
+        for (cluster, region) in [
+            ("east", "eu"),
+            ("north", "eu"),
+            ("south", "us"),
+            ("west", "us"),
+        ] {
             clusterset.region(cluster, region);
         }
         clusterset.export("west", "demo/a", 2, 2);
@@ -257,8 +310,14 @@ mod tests {
         assert_eq!(
             routes(&service),
             [
-                (vec!["east", "north"], vec![("west", 1000, "region us, 2 ready")]),
-                (vec!["south"], vec![("west", 1000, "same region us, 2 ready")]),
+                (
+                    vec!["east", "north"],
+                    vec![("west", 1000, "region us, 2 ready")]
+                ),
+                (
+                    vec!["south"],
+                    vec![("west", 1000, "same region us, 2 ready")]
+                ),
                 (vec!["west"], vec![("west", 1000, "local, 2 ready")]),
             ]
         );

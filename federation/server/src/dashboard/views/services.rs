@@ -155,17 +155,24 @@ pub(super) fn services(snapshot: &DashboardSnapshot, query: &Query) -> Services 
     };
     let mut found: Vec<&ServiceSummary> = catalog.services.iter().filter(matches).collect();
     let calls = sums(snapshot, |_, (service, _)| Some(service.clone()));
-    let calls_of = |summary: &ServiceSummary| calls.get(&summary.service).copied().unwrap_or_default();
+    let calls_of =
+        |summary: &ServiceSummary| calls.get(&summary.service).copied().unwrap_or_default();
     // Stable sorts keep the order by name.
     match query.sort {
         Sort::State => found.sort_by_key(|summary| health(summary)),
         Sort::Name => {}
         Sort::Ready => found.sort_by_key(|summary| summary.ready),
-        Sort::Calls => found.sort_by_key(|summary| std::cmp::Reverse(calls_of(summary).whole_per_minute())),
-        Sort::Failed => found.sort_by_key(|summary| std::cmp::Reverse(calls_of(summary).failed_share)),
+        Sort::Calls => {
+            found.sort_by_key(|summary| std::cmp::Reverse(calls_of(summary).whole_per_minute()))
+        }
+        Sort::Failed => {
+            found.sort_by_key(|summary| std::cmp::Reverse(calls_of(summary).failed_share))
+        }
     }
     let last_page = found.len().saturating_sub(1) / PAGE;
-    let page = usize::try_from(query.page).unwrap_or(usize::MAX).min(last_page);
+    let page = usize::try_from(query.page)
+        .unwrap_or(usize::MAX)
+        .min(last_page);
     let first = PAGE * page;
     let rows: Vec<Row> = found
         .iter()
@@ -189,7 +196,11 @@ pub(super) fn services(snapshot: &DashboardSnapshot, query: &Query) -> Services 
 /// Number of services in this state for the calling cluster that is worst off.
 pub(super) fn count(snapshot: &DashboardSnapshot, state: HealthState) -> usize {
     let calls = &snapshot.health.calls;
-    calls.unhealthy.keys().filter(|service| calls.worst(service) == state).count()
+    calls
+        .unhealthy
+        .keys()
+        .filter(|service| calls.worst(service) == state)
+        .count()
 }
 
 fn row(snapshot: &DashboardSnapshot, summary: &ServiceSummary, calls: Figures) -> Row {
@@ -213,7 +224,10 @@ fn row(snapshot: &DashboardSnapshot, summary: &ServiceSummary, calls: Figures) -
         total: summary.total,
         calls: calls.whole_per_minute(),
         failed: calls.failed_share.into(),
-        ports: exports.first().map(|export| ports(export)).unwrap_or_default(),
+        ports: exports
+            .first()
+            .map(|export| ports(export))
+            .unwrap_or_default(),
         vip: vip(snapshot, &summary.service),
         exporters: exports.iter().take(MAX_LISTED).map(exporter).collect(),
         exported_by: exports.len(),
@@ -221,7 +235,12 @@ fn row(snapshot: &DashboardSnapshot, summary: &ServiceSummary, calls: Figures) -
 }
 
 fn ports(export: &Export) -> String {
-    let ports: Vec<String> = export.ports.iter().take(MAX_LISTED).map(|port| port.port.to_string()).collect();
+    let ports: Vec<String> = export
+        .ports
+        .iter()
+        .take(MAX_LISTED)
+        .map(|port| port.port.to_string())
+        .collect();
     ports.join(" ")
 }
 
@@ -236,20 +255,40 @@ mod tests {
 
     fn found(snapshot: &DashboardSnapshot, query: Query) -> (Vec<String>, usize, bool) {
         let list = services(snapshot, &query);
-        (list.rows.into_iter().map(|row| row.service).collect(), list.found, list.more)
+        (
+            list.rows.into_iter().map(|row| row.service).collect(),
+            list.found,
+            list.more,
+        )
     }
 
     #[test]
     fn matching_services_are_sorted_worst_first() {
         let mut clusterset = TestState::new(&["east", "west"]);
-        clusterset.export("east", "demo/echo", 1, 1).export("west", "demo/echo", 1, 1);
-        clusterset.export("west", "shop/cart", 0, 2).export("west", "shop/echo", 1, 3);
+        clusterset
+            .export("east", "demo/echo", 1, 1)
+            .export("west", "demo/echo", 1, 1);
+        clusterset
+            .export("west", "shop/cart", 0, 2)
+            .export("west", "shop/echo", 1, 3);
         let snapshot = clusterset.snapshot();
-        let text = |text: &str| Query { text: text.to_owned(), ..Query::default() };
-        let show = |show| Query { show, ..Query::default() };
-        let east = Query { cluster: Some("east".parse().unwrap()), ..Query::default() };
+        let text = |text: &str| Query {
+            text: text.to_owned(),
+            ..Query::default()
+        };
+        let show = |show| Query {
+            show,
+            ..Query::default()
+        };
+        let east = Query {
+            cluster: Some("east".parse().unwrap()),
+            ..Query::default()
+        };
         for (query, expected) in [
-            (Query::default(), vec!["shop/cart", "shop/echo", "demo/echo"]),
+            (
+                Query::default(),
+                vec!["shop/cart", "shop/echo", "demo/echo"],
+            ),
             (text("echo"), vec!["shop/echo", "demo/echo"]),
             (text("echo shop"), vec!["shop/echo"]),
             (text("nothing"), vec![]),
@@ -259,7 +298,11 @@ mod tests {
         ] {
             let count = expected.len();
             let expected: Vec<String> = expected.into_iter().map(ToOwned::to_owned).collect();
-            assert_eq!(found(&snapshot, query.clone()), (expected, count, false), "{query:?}");
+            assert_eq!(
+                found(&snapshot, query.clone()),
+                (expected, count, false),
+                "{query:?}"
+            );
         }
     }
 
@@ -272,8 +315,24 @@ mod tests {
         let snapshot = clusterset.snapshot();
         let (rows, all, more) = found(&snapshot, Query::default());
         assert_eq!((rows.len(), all, more), (PAGE, PAGE + 1, true));
-        let last = found(&snapshot, Query { page: 1, ..Query::default() });
+        let last = found(
+            &snapshot,
+            Query {
+                page: 1,
+                ..Query::default()
+            },
+        );
         assert_eq!(last, (vec!["demo/s100".to_owned()], PAGE + 1, false));
-        assert_eq!(found(&snapshot, Query { page: u32::MAX, ..Query::default() }), last, "the last page");
+        assert_eq!(
+            found(
+                &snapshot,
+                Query {
+                    page: u32::MAX,
+                    ..Query::default()
+                }
+            ),
+            last,
+            "the last page"
+        );
     }
 }

@@ -93,19 +93,31 @@ pub(super) fn events(state: &State) -> Vec<Event> {
 pub(super) fn entries(snapshot: &DashboardSnapshot, events: &[Event]) -> Vec<Entry> {
     let mut entries: Vec<Entry> = snapshot.past.incidents().iter().map(Entry::from).collect();
     // Disconnected clusters are incidents as well.
-    entries.extend(events.iter().filter(|event| event.mark != EventKind::Problem).map(Entry::from));
+    entries.extend(
+        events
+            .iter()
+            .filter(|event| event.mark != EventKind::Problem)
+            .map(Entry::from),
+    );
     entries.sort_by_key(|entry| Reverse(entry.from));
     entries
 }
 
 pub(super) fn timeline(snapshot: &DashboardSnapshot, query: &Query) -> Timeline {
     let last = snapshot.now.0;
-    let (from, to) = query.range.unwrap_or_else(|| (last.saturating_sub(query.window.millis()), last));
-    let TimelineBuilder { spans, mut events, .. } = TimelineBuilder::of(&snapshot.state);
+    let (from, to) = query
+        .range
+        .unwrap_or_else(|| (last.saturating_sub(query.window.millis()), last));
+    let TimelineBuilder {
+        spans, mut events, ..
+    } = TimelineBuilder::of(&snapshot.state);
     let is_visible = |span: &Span| span.from <= to && span.to.is_none_or(|end| end >= from);
     let lanes = spans.into_iter().filter_map(|(cluster, mut spans)| {
         spans.retain(is_visible);
-        (!spans.is_empty()).then(|| Lane { cluster: cluster.to_string(), spans })
+        (!spans.is_empty()).then(|| Lane {
+            cluster: cluster.to_string(),
+            spans,
+        })
     });
     let mut entries = entries(snapshot, &events);
     let words: Vec<&str> = query.text.split_whitespace().collect();
@@ -122,7 +134,15 @@ pub(super) fn timeline(snapshot: &DashboardSnapshot, query: &Query) -> Timeline 
     events.reverse();
     events.truncate(MAX_EVENTS);
     let clusters = snapshot.state.clusters().count();
-    Timeline { from, to, lanes: lanes.collect(), clusters, events, entries, found }
+    Timeline {
+        from,
+        to,
+        lanes: lanes.collect(),
+        clusters,
+        events,
+        entries,
+        found,
+    }
 }
 
 #[cfg(test)]
@@ -142,17 +162,40 @@ mod tests {
         clusterset.now += 9_000;
         clusterset.reconnect("west").drain("east", 0);
         let timeline = timeline(&clusterset.snapshot(), &Query::default());
-        let spans: Vec<(&str, &[Span])> =
-            timeline.lanes.iter().map(|lane| (lane.cluster.as_str(), lane.spans.as_slice())).collect();
+        let spans: Vec<(&str, &[Span])> = timeline
+            .lanes
+            .iter()
+            .map(|lane| (lane.cluster.as_str(), lane.spans.as_slice()))
+            .collect();
         let now = clusterset.now;
         assert_eq!(
             spans,
             [
-                ("east", [Span { kind: SpanKind::Drained, from: now, to: None }].as_slice()),
-                ("west", [Span { kind: SpanKind::Disconnected, from: lost, to: Some(now) }].as_slice()),
+                (
+                    "east",
+                    [Span {
+                        kind: SpanKind::Drained,
+                        from: now,
+                        to: None
+                    }]
+                    .as_slice()
+                ),
+                (
+                    "west",
+                    [Span {
+                        kind: SpanKind::Disconnected,
+                        from: lost,
+                        to: Some(now)
+                    }]
+                    .as_slice()
+                ),
             ]
         );
-        let texts: Vec<&str> = timeline.events.iter().map(|event| event.text.as_str()).collect();
+        let texts: Vec<&str> = timeline
+            .events
+            .iter()
+            .map(|event| event.text.as_str())
+            .collect();
         assert_eq!(
             texts,
             [
@@ -167,19 +210,37 @@ mod tests {
     fn partial_drains_aborts_and_grants_are_entries() {
         let mut clusterset = TestState::new(&["east", "west"]);
         let started_at = UnixMillis(clusterset.now);
-        clusterset.drain("east", 0).start_drain("west", "zone=a", DrainOptions::default());
-        clusterset.grant_host("example.com", &["east", "west"]).grant_host("example.com", &[]);
+        clusterset
+            .drain("east", 0)
+            .start_drain("west", "zone=a", DrainOptions::default());
+        clusterset
+            .grant_host("example.com", &["east", "west"])
+            .grant_host("example.com", &[]);
         let (cluster, scope, service) = (parse("east"), DrainScope::Cluster, parse("demo/a"));
-        clusterset.apply(Command::AbortDrain { cluster, scope, started_at, service, failed_share: 125 });
+        clusterset.apply(Command::AbortDrain {
+            cluster,
+            scope,
+            started_at,
+            service,
+            failed_share: 125,
+        });
         let timeline = timeline(&clusterset.snapshot(), &Query::default());
         assert_eq!(
-            Vec::from_iter(timeline.entries.iter().map(|entry| (entry.severity, entry.text.as_str()))),
+            Vec::from_iter(
+                timeline
+                    .entries
+                    .iter()
+                    .map(|entry| (entry.severity, entry.text.as_str()))
+            ),
             [
                 ("info", "operator ana drained east to 0 %"),
                 ("info", "operator ana drained zone a of west to 0 %"),
                 ("info", "operator ana granted example.com to east, west"),
                 ("info", "operator ana revoked the grants of example.com"),
-                ("warning", "the servers aborted the drain of east: 12.5 % of the calls to demo/a failed"),
+                (
+                    "warning",
+                    "the servers aborted the drain of east: 12.5 % of the calls to demo/a failed"
+                ),
             ]
         );
         assert_eq!(timeline.lanes[0].spans[0].to, Some(started_at.0));
@@ -191,11 +252,20 @@ mod tests {
         clusterset.start_drain(
             "east",
             "*",
-            DrainOptions { expires_after_ms: Some(1_000), ..DrainOptions::default() },
+            DrainOptions {
+                expires_after_ms: Some(1_000),
+                ..DrainOptions::default()
+            },
         );
         clusterset.now += 2_000;
         let timeline = timeline(&clusterset.reconnect("east").snapshot(), &Query::default());
-        assert!(timeline.lanes.iter().flat_map(|lane| &lane.spans).all(|span| span.to.is_some()));
+        assert!(
+            timeline
+                .lanes
+                .iter()
+                .flat_map(|lane| &lane.spans)
+                .all(|span| span.to.is_some())
+        );
     }
 
     #[test]
@@ -205,9 +275,18 @@ mod tests {
         clusterset.now += 2 * HOUR_MILLIS;
         clusterset.reconnect("east").reconnect("west");
         let is_visible = |window| {
-            let timeline = timeline(&clusterset.snapshot(), &Query { window, ..Query::default() });
+            let timeline = timeline(
+                &clusterset.snapshot(),
+                &Query {
+                    window,
+                    ..Query::default()
+                },
+            );
             (timeline.lanes.len(), timeline.events.len())
         };
-        assert_eq!((is_visible(Window::Hour), is_visible(Window::Day)), ((0, 0), (1, 2)));
+        assert_eq!(
+            (is_visible(Window::Hour), is_visible(Window::Day)),
+            ((0, 0), (1, 2))
+        );
     }
 }

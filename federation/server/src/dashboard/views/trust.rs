@@ -73,18 +73,30 @@ struct FederatedDomain {
     problem: Option<String>,
 }
 
-const STEPS: [Step; 6] =
-    [Step::Requested, Step::Announced, Step::Distributed, Step::Active, Step::Retiring, Step::Removed];
+const STEPS: [Step; 6] = [
+    Step::Requested,
+    Step::Announced,
+    Step::Distributed,
+    Step::Active,
+    Step::Retiring,
+    Step::Removed,
+];
 
 pub(super) fn trust(snapshot: &DashboardSnapshot) -> Trust {
     let state = &snapshot.state;
     let mut owners: BTreeMap<&TrustDomain, Vec<String>> = BTreeMap::new();
     for cluster in state.clusters() {
-        owners.entry(&cluster.trust_domain).or_default().push(cluster.id.to_string());
+        owners
+            .entry(&cluster.trust_domain)
+            .or_default()
+            .push(cluster.id.to_string());
     }
     let now = SystemTime::UNIX_EPOCH + Duration::from_millis(snapshot.now.0);
     let domain = |bundle: Bundle| {
-        let clusters = owners.get(&bundle.trust_domain).cloned().unwrap_or_default();
+        let clusters = owners
+            .get(&bundle.trust_domain)
+            .cloned()
+            .unwrap_or_default();
         Domain::of(state, &bundle, clusters, now)
     };
     let to_federated_domain = |(domain, relationship): (&TrustDomain, &Relationship)| {
@@ -100,17 +112,24 @@ pub(super) fn trust(snapshot: &DashboardSnapshot) -> Trust {
     Trust {
         own: snapshot.server.certificates.clone(),
         domains: state.bundles().map(domain).collect(),
-        federated: state.relationships().iter().map(to_federated_domain).collect(),
+        federated: state
+            .relationships()
+            .iter()
+            .map(to_federated_domain)
+            .collect(),
     }
 }
 
 impl Domain {
     fn of(state: &State, bundle: &Bundle, clusters: Vec<String>, now: SystemTime) -> Self {
         let (_, unusable) = BundleSet::from_bundles([bundle]);
-        let mut problems: Vec<String> =
-            unusable.into_iter().map(|(_, problem)| problem.to_string()).collect();
+        let mut problems: Vec<String> = unusable
+            .into_iter()
+            .map(|(_, problem)| problem.to_string())
+            .collect();
         if bundle.authorities.is_empty() {
-            problems.push("the domain has no CA, so none of its certificates are trusted".to_owned());
+            problems
+                .push("the domain has no CA, so none of its certificates are trusted".to_owned());
         }
         let authorities = bundle.authorities.iter().filter_map(|authority| {
             let ca = inspect(&CertificateDer::from(authority.0.as_slice()), now).ok()?;
@@ -126,7 +145,10 @@ impl Domain {
             clusters,
             sequence: bundle.sequence,
             authorities: authorities.collect(),
-            rotation: state.rotations().get(&bundle.trust_domain).map(|rotation| progress(state, rotation)),
+            rotation: state
+                .rotations()
+                .get(&bundle.trust_domain)
+                .map(|rotation| progress(state, rotation)),
             revoked: bundle.revoked.iter().map(ToString::to_string).collect(),
             problems,
         }
@@ -140,7 +162,10 @@ fn progress(state: &State, rotation: &Rotation) -> Progress {
     };
     Progress {
         steps: STEPS.map(Step::name),
-        at: STEPS.iter().position(|step| *step == rotation.progress.step).unwrap_or_default(),
+        at: STEPS
+            .iter()
+            .position(|step| *step == rotation.progress.step)
+            .unwrap_or_default(),
         given_up: rotation.progress.target == RotationTarget::Old,
         since: rotation.at.0,
         waits_for: state.pending_clusters(rotation).map(to_pending).collect(),
@@ -159,23 +184,50 @@ mod tests {
     #[test]
     fn domains_show_their_cas_and_rotation() {
         let mut clusterset = TestState::new(&["east", "west"]);
-        let lifetime = Lifetime { not_before: 0, not_after: 9_000 };
-        let made = DomainCa::create(&"west.lab".parse().unwrap(), lifetime).unwrap().ca_certificate();
+        let lifetime = Lifetime {
+            not_before: 0,
+            not_after: 9_000,
+        };
+        let made = DomainCa::create(&"west.lab".parse().unwrap(), lifetime)
+            .unwrap()
+            .ca_certificate();
         for (cluster, authority) in [("east", CaCertificate(vec![0])), ("west", made)] {
             clusterset.apply(Command::PutBundle {
                 cluster: cluster.parse().unwrap(),
                 instance: "0".repeat(32).parse().unwrap(),
                 session: SessionNumber(0),
-                bundle: Bundle::new(format!("{cluster}.lab").parse().unwrap(), vec![authority], 1, 60),
+                bundle: Bundle::new(
+                    format!("{cluster}.lab").parse().unwrap(),
+                    vec![authority],
+                    1,
+                    60,
+                ),
             });
         }
         let (cluster, by) = ("west".parse().unwrap(), Operator::from_certificate("ana"));
-        clusterset.apply(Command::Rotate { cluster, sequence: 1, without: Default::default(), by });
+        clusterset.apply(Command::Rotate {
+            cluster,
+            sequence: 1,
+            without: Default::default(),
+            by,
+        });
         let trust = trust(&clusterset.snapshot());
-        let [east, west] = trust.domains.as_slice() else { panic!("{trust:?}") };
-        assert_eq!((east.authorities.len(), east.problems.len()), (0, 1), "an unreadable CA is reported");
-        assert_eq!((west.clusters.as_slice(), west.authorities[0].until), (&["west".to_owned()][..], 9_000));
+        let [east, west] = trust.domains.as_slice() else {
+            panic!("{trust:?}")
+        };
+        assert_eq!(
+            (east.authorities.len(), east.problems.len()),
+            (0, 1),
+            "an unreadable CA is reported"
+        );
+        assert_eq!(
+            (west.clusters.as_slice(), west.authorities[0].until),
+            (&["west".to_owned()][..], 9_000)
+        );
         let rotation = west.rotation.as_ref().unwrap();
-        assert_eq!((rotation.steps[rotation.at], rotation.waits_for.len()), ("requested", 0));
+        assert_eq!(
+            (rotation.steps[rotation.at], rotation.waits_for.len()),
+            ("requested", 0)
+        );
     }
 }

@@ -56,11 +56,20 @@ impl Live {
     pub(super) fn record(&mut self, cluster: &ClusterId, measurements: &Arc<Measurements>) {
         let now = Instant::now();
         let has_recovered = |before: &LiveCluster| {
-            measurements.inputs.recovered(&before.measurements.inputs).next().is_some()
+            measurements
+                .inputs
+                .recovered(&before.measurements.inputs)
+                .next()
+                .is_some()
         };
         // After the recovery of a link, the next calls show whether they succeed.
-        let before = self.clusters.remove(cluster).filter(|before| !has_recovered(before));
-        let mut failing_calls = before.map(|before| before.failing_calls).unwrap_or_default();
+        let before = self
+            .clusters
+            .remove(cluster)
+            .filter(|before| !has_recovered(before));
+        let mut failing_calls = before
+            .map(|before| before.failing_calls)
+            .unwrap_or_default();
         failing_calls.retain(|_, (_, at)| now.duration_since(*at) < FAILURE_LIFETIME);
         for (service, calls) in measurements.traffic.by_service() {
             if calls.failure().is_some() {
@@ -69,19 +78,32 @@ impl Live {
                 failing_calls.remove(service);
             }
         }
-        let live = LiveCluster { measurements: Arc::clone(measurements), received_at: now, failing_calls };
+        let live = LiveCluster {
+            measurements: Arc::clone(measurements),
+            received_at: now,
+            failing_calls,
+        };
         self.clusters.insert(cluster.clone(), live);
     }
 
     pub(super) fn current(&self, cluster: &ClusterId) -> Option<&LiveCluster> {
-        self.clusters.get(cluster).filter(|live| live.received_at.elapsed() < MEASUREMENT_LIFETIME)
+        self.clusters
+            .get(cluster)
+            .filter(|live| live.received_at.elapsed() < MEASUREMENT_LIFETIME)
     }
 
     pub(super) fn update_connections(&mut self) {
         let now = Instant::now();
-        let others = self.servers.values().filter(|(at, _)| at.elapsed() < SERVER_LIFETIME);
-        let connected = self.connected.keys().chain(others.flat_map(|(_, clusters)| clusters));
-        self.last_connected.extend(connected.map(|cluster| (cluster.clone(), now)));
+        let others = self
+            .servers
+            .values()
+            .filter(|(at, _)| at.elapsed() < SERVER_LIFETIME);
+        let connected = self
+            .connected
+            .keys()
+            .chain(others.flat_map(|(_, clusters)| clusters));
+        self.last_connected
+            .extend(connected.map(|cluster| (cluster.clone(), now)));
     }
 
     pub(super) fn signals(
@@ -93,21 +115,31 @@ impl Live {
     ) -> ClusterSignals {
         let live = self.current(&cluster.id);
         let ago = |time: Duration| {
-            UnixMillis(now.0.saturating_sub(u64::try_from(time.as_millis()).unwrap_or(u64::MAX)))
+            UnixMillis(
+                now.0
+                    .saturating_sub(u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
+            )
         };
         let replicated = || state.failover_inputs().get(&cluster.id).cloned();
-        let inputs =
-            live.map(|live| Arc::clone(&live.measurements.inputs)).or_else(replicated).unwrap_or_default();
+        let inputs = live
+            .map(|live| Arc::clone(&live.measurements.inputs))
+            .or_else(replicated)
+            .unwrap_or_default();
         let disconnected = || {
             let since = self.last_connected.get(&cluster.id)?;
-            (connections_known && since.elapsed() > reconnect_grace(&inputs)).then(|| ago(since.elapsed()))
+            (connections_known && since.elapsed() > reconnect_grace(&inputs))
+                .then(|| ago(since.elapsed()))
         };
-        let mut failing_targets: BTreeMap<ServiceId, BTreeMap<ClusterId, UnixMillis>> = BTreeMap::new();
+        let mut failing_targets: BTreeMap<ServiceId, BTreeMap<ClusterId, UnixMillis>> =
+            BTreeMap::new();
         if let Some(live) = live {
             for ((service, target), millis) in &live.measurements.failing_targets {
                 let failing = live.received_at.elapsed() + Duration::from_millis(*millis);
                 if failing >= TARGET_GRACE {
-                    failing_targets.entry(service.clone()).or_default().insert(target.clone(), ago(failing));
+                    failing_targets
+                        .entry(service.clone())
+                        .or_default()
+                        .insert(target.clone(), ago(failing));
                 }
             }
         }
@@ -130,8 +162,12 @@ impl Live {
                 .flat_map(|live| &live.measurements.proxies)
                 .filter_map(|(name, proxy)| Some((name.clone(), proxy.problem.clone()?)))
                 .collect(),
-            failures: live.map(|live| live.measurements.failures.clone()).unwrap_or_default(),
-            policy_problems: live.map(|live| live.measurements.policy_problems.clone()).unwrap_or_default(),
+            failures: live
+                .map(|live| live.measurements.failures.clone())
+                .unwrap_or_default(),
+            policy_problems: live
+                .map(|live| live.measurements.policy_problems.clone())
+                .unwrap_or_default(),
             pods_without_sidecar: live
                 .map(|live| live.measurements.pods_without_sidecar.clone())
                 .unwrap_or_default(),
@@ -141,6 +177,10 @@ impl Live {
 
 /// The agent's next server can be as distant as the most distant cluster.
 fn reconnect_grace(inputs: &FailoverInputs) -> Duration {
-    let micros = inputs.links.values().filter_map(|link| Some(link.round_trip?.p50.micros())).max();
+    let micros = inputs
+        .links
+        .values()
+        .filter_map(|link| Some(link.round_trip?.p50.micros()))
+        .max();
     RECONNECT_GRACE + stall_time(Duration::from_micros(micros.unwrap_or(0).into()))
 }

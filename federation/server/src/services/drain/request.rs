@@ -23,21 +23,43 @@ pub(super) type Problem = (&'static str, String);
 
 impl DrainRequest {
     pub(super) fn parse(from: &wire::StartDrainRequest) -> Result<Self, Problem> {
-        let cluster =
-            from.cluster.parse::<ClusterId>().map_err(|error| ("bad_cluster", error.to_string()))?;
-        let scope = from.scope.parse::<DrainScope>().map_err(|error| ("bad_scope", error.to_string()))?;
-        let Some(to) =
-            u8::try_from(from.percent).ok().filter(|percent| *percent <= 100).map(Traffic::percent)
+        let cluster = from
+            .cluster
+            .parse::<ClusterId>()
+            .map_err(|error| ("bad_cluster", error.to_string()))?;
+        let scope = from
+            .scope
+            .parse::<DrainScope>()
+            .map_err(|error| ("bad_scope", error.to_string()))?;
+        let Some(to) = u8::try_from(from.percent)
+            .ok()
+            .filter(|percent| *percent <= 100)
+            .map(Traffic::percent)
         else {
-            return Err(("bad_percent", format!("{} is not a percentage from 0 to 100", from.percent)));
+            return Err((
+                "bad_percent",
+                format!("{} is not a percentage from 0 to 100", from.percent),
+            ));
         };
         let duration_ms = from.over_seconds.saturating_mul(1_000);
         if duration_ms > MAX_OVER_MILLIS {
-            return Err(("bad_time", format!("a drain takes at most {} seconds", MAX_OVER_MILLIS / 1_000)));
+            return Err((
+                "bad_time",
+                format!("a drain takes at most {} seconds", MAX_OVER_MILLIS / 1_000),
+            ));
         }
         let options = from.options.map(DrainOptions::from).unwrap_or_default();
-        let request = Self { cluster, scope, to, duration_ms, options, force: from.force };
-        request.check_options().map_err(|message| ("bad_options", message.to_owned()))?;
+        let request = Self {
+            cluster,
+            scope,
+            to,
+            duration_ms,
+            options,
+            force: from.force,
+        };
+        request
+            .check_options()
+            .map_err(|message| ("bad_options", message.to_owned()))?;
         Ok(request)
     }
 
@@ -52,7 +74,11 @@ impl DrainRequest {
     }
 
     fn check_options(&self) -> Result<(), &'static str> {
-        let DrainOptions { expires_after_ms, max_error_increase, close_after_ms } = self.options;
+        let DrainOptions {
+            expires_after_ms,
+            max_error_increase,
+            close_after_ms,
+        } = self.options;
         let end = self.duration_ms.saturating_add(close_after_ms.unwrap_or(0));
         if self.to == Traffic::ALL && !self.options.is_default() {
             Err("an undrain cannot expire, abort or close connections; remove these options")
@@ -92,12 +118,23 @@ mod tests {
             (0, None, Some(0), None, false),
             (0, None, Some(1_001), None, false),
         ] {
-            let options =
-                Some(wire::DrainOptions { expires_after_millis, max_error_increase, close_after_millis });
+            let options = Some(wire::DrainOptions {
+                expires_after_millis,
+                max_error_increase,
+                close_after_millis,
+            });
             let (cluster, scope) = ("east".to_owned(), "*".to_owned());
-            let request =
-                wire::StartDrainRequest { cluster, scope, percent, over_seconds: 10, force: false, options };
-            let reason = DrainRequest::parse(&request).err().map(|(reason, _)| reason);
+            let request = wire::StartDrainRequest {
+                cluster,
+                scope,
+                percent,
+                over_seconds: 10,
+                force: false,
+                options,
+            };
+            let reason = DrainRequest::parse(&request)
+                .err()
+                .map(|(reason, _)| reason);
             assert_eq!(reason, (!is_valid).then_some("bad_options"), "{request:?}");
         }
     }

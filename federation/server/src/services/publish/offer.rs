@@ -19,8 +19,13 @@ pub(super) struct CatalogEntries {
 
 impl CatalogEntries {
     /// Looks up `services`, in the order of the offer. An invalid name (`None`) has no entry.
-    pub(super) fn lookup(state: &State, cluster: &ClusterId, services: &[Option<ServiceId>]) -> Self {
-        let export = |service: &Option<ServiceId>| state.export(service.as_ref()?, cluster).cloned();
+    pub(super) fn lookup(
+        state: &State,
+        cluster: &ClusterId,
+        services: &[Option<ServiceId>],
+    ) -> Self {
+        let export =
+            |service: &Option<ServiceId>| state.export(service.as_ref()?, cluster).cloned();
         let domain = state.cluster(cluster).map(|cluster| &cluster.trust_domain);
         Self {
             exports: services.iter().map(export).collect(),
@@ -31,16 +36,18 @@ impl CatalogEntries {
 
     /// Compares content hashes.
     pub(super) fn compare(&self, offer: &wire::Offer) -> wire::Compared {
-        let known = |(present, offered): (&Option<Arc<Export>>, &wire::OfferedExport)| wire::Known {
-            generation: present.as_ref().map(|present| present.generation.0),
-            same: present
-                .as_ref()
-                .is_some_and(|present| ContentHash::of_export(present).is(&offered.content_hash)),
-        };
+        let known =
+            |(present, offered): (&Option<Arc<Export>>, &wire::OfferedExport)| wire::Known {
+                generation: present.as_ref().map(|present| present.generation.0),
+                same: present.as_ref().is_some_and(|present| {
+                    ContentHash::of_export(present).is(&offered.content_hash)
+                }),
+            };
         let bundle = self.bundle.as_ref();
         wire::Compared {
             exports: self.exports.iter().zip(&offer.exports).map(known).collect(),
-            bundle_same: bundle.is_some_and(|bundle| ContentHash::of_bundle(bundle).is(&offer.bundle_hash)),
+            bundle_same: bundle
+                .is_some_and(|bundle| ContentHash::of_bundle(bundle).is(&offer.bundle_hash)),
             revision: self.revision.0,
         }
     }

@@ -45,9 +45,16 @@ pub(super) struct Refusal {
 #[derive(Debug)]
 pub(super) enum Action {
     /// Open the session, or update its registration.
-    Hello { item: Item, registration: Registration },
+    Hello {
+        item: Item,
+        registration: Registration,
+    },
     /// Commit a command, or in its place a patch with the same effect.
-    Command { item: Item, command: Command, patch: Option<Box<Command>> },
+    Command {
+        item: Item,
+        command: Command,
+        patch: Option<Box<Command>>,
+    },
     /// Refuse the item; the stream continues.
     Refused { item: Item, refusal: Refusal },
     /// Compare an offer with the catalog.
@@ -61,26 +68,48 @@ const INVALID: &str = "invalid";
 
 impl From<&Rejection> for Refusal {
     fn from(rejection: &Rejection) -> Self {
-        Self { reason: rejection.reason(), message: rejection.to_string(), exceeded: None }
+        Self {
+            reason: rejection.reason(),
+            message: rejection.to_string(),
+            exceeded: None,
+        }
     }
 }
 
 impl From<LimitExceeded> for Refusal {
     fn from(exceeded: LimitExceeded) -> Self {
         let (reason, message) = (exceeded.quota.reason(), exceeded.to_string());
-        Self { reason, message, exceeded: Some(exceeded) }
+        Self {
+            reason,
+            message,
+            exceeded: Some(exceeded),
+        }
     }
 }
 
 impl Session {
     fn put_export(&self, export: Export) -> Command {
-        Command::PutExport { instance: self.instance.clone(), session: self.number, export: export.into() }
+        Command::PutExport {
+            instance: self.instance.clone(),
+            session: self.number,
+            export: export.into(),
+        }
     }
 
     /// The command that removes an export.
     pub(super) fn remove_export(&self, service: ServiceId, generation: Generation) -> Command {
-        let Self { cluster, instance, number: session } = self.clone();
-        Command::RemoveExport { cluster, instance, session, service, generation }
+        let Self {
+            cluster,
+            instance,
+            number: session,
+        } = self.clone();
+        Command::RemoveExport {
+            cluster,
+            instance,
+            session,
+            service,
+            generation,
+        }
     }
 }
 
@@ -95,54 +124,102 @@ impl Action {
     /// What goes into the Raft log.
     pub(super) fn proposal(&self) -> Option<&Command> {
         match self {
-            Self::Command { patch: Some(patch), .. } => Some(patch.as_ref()),
+            Self::Command {
+                patch: Some(patch), ..
+            } => Some(patch.as_ref()),
             other => other.command(),
         }
     }
 
     /// The service of an export or a withdrawal.
     pub(super) fn service(&self) -> Option<ServiceId> {
-        let (Self::Command { item, .. } | Self::Refused { item, .. }) = self else { return None };
-        let Subject::Export(service) = &item.subject else { return None };
+        let (Self::Command { item, .. } | Self::Refused { item, .. }) = self else {
+            return None;
+        };
+        let Subject::Export(service) = &item.subject else {
+            return None;
+        };
         service.clone().try_into().ok()
     }
 
     /// Leaves an export with the counts of its endpoints. Returns whether it had a list.
     pub(super) fn drop_endpoint_list(&mut self) -> bool {
-        let Self::Command { command: Command::PutExport { export, .. }, .. } = self else { return false };
+        let Self::Command {
+            command: Command::PutExport { export, .. },
+            ..
+        } = self
+        else {
+            return false;
+        };
         export.endpoint_list.take().is_some()
     }
 
     /// Removes the capacity of an export. Returns whether it had one.
     pub(super) fn drop_capacity(&mut self) -> bool {
-        let Self::Command { command: Command::PutExport { export, .. }, .. } = self else { return false };
+        let Self::Command {
+            command: Command::PutExport { export, .. },
+            ..
+        } = self
+        else {
+            return false;
+        };
         export.capacity.take().is_some()
     }
 
     fn of<E: std::error::Error + 'static>(item: Item, command: Result<Command, E>) -> Self {
         match command {
-            Ok(command) => Self::Command { item, command, patch: None },
+            Ok(command) => Self::Command {
+                item,
+                command,
+                patch: None,
+            },
             Err(error) => Self::invalid(item, &error),
         }
     }
 
     fn invalid(item: Item, error: &(dyn std::error::Error + 'static)) -> Self {
         let message = federation_kit::exit::chain(error).to_string();
-        Self::Refused { item, refusal: Refusal { reason: INVALID, message, exceeded: None } }
+        Self::Refused {
+            item,
+            refusal: Refusal {
+                reason: INVALID,
+                message,
+                exceeded: None,
+            },
+        }
     }
 
     fn rejected(item: Item, rejection: &Rejection) -> Self {
-        Self::Refused { item, refusal: Refusal::from(rejection) }
+        Self::Refused {
+            item,
+            refusal: Refusal::from(rejection),
+        }
     }
 }
 
-pub(super) fn hello(cluster: &ClusterId, clusterset: &TrustDomain, hello: wire::Registration) -> Action {
-    let echo = wire::Registration { instance: hello.instance.clone(), ..wire::Registration::default() };
-    let item = Item { subject: Subject::Hello(echo), generation: 0 };
+pub(super) fn hello(
+    cluster: &ClusterId,
+    clusterset: &TrustDomain,
+    hello: wire::Registration,
+) -> Action {
+    let echo = wire::Registration {
+        instance: hello.instance.clone(),
+        ..wire::Registration::default()
+    };
+    let item = Item {
+        subject: Subject::Hello(echo),
+        generation: 0,
+    };
     match registration(cluster.clone(), hello) {
         Ok(valid) if !may_own(cluster, clusterset, &valid.trust_domain) => {
             let (cluster, trust_domain) = (cluster.clone(), valid.trust_domain);
-            Action::rejected(item, &Rejection::NotOwner { cluster, trust_domain })
+            Action::rejected(
+                item,
+                &Rejection::NotOwner {
+                    cluster,
+                    trust_domain,
+                },
+            )
         }
         Ok(registration) => Action::Hello { item, registration },
         Err(error) => Action::invalid(item, &error),
@@ -151,22 +228,43 @@ pub(super) fn hello(cluster: &ClusterId, clusterset: &TrustDomain, hello: wire::
 
 pub(super) fn put(session: &Session, put: wire::Export) -> Action {
     match own_export(session, put) {
-        Ok((item, put)) => Action::of(item, Export::try_from(put).map(|export| session.put_export(export))),
+        Ok((item, put)) => Action::of(
+            item,
+            Export::try_from(put).map(|export| session.put_export(export)),
+        ),
         Err(refused) => *refused,
     }
 }
 
-pub(super) fn patch(session: &Session, mut patch: wire::ExportPatch, versions: &Versions) -> Action {
+pub(super) fn patch(
+    session: &Session,
+    mut patch: wire::ExportPatch,
+    versions: &Versions,
+) -> Action {
     let (item, export) = match own_export(session, patch.export.take().unwrap_or_default()) {
         Ok(checked) => checked,
         Err(refused) => return *refused,
     };
     let base = Generation(patch.base_generation);
-    let patch = ExportPatch::try_from(wire::ExportPatch { export: Some(export), ..patch });
-    let Some(export) = patch.map(|patch| versions.resolve(base, &patch)).transpose() else {
-        let message =
-            format!("the server does not have generation {base} of the export; put the whole export");
-        return Action::Refused { item, refusal: Refusal { reason: UNKNOWN_BASE, message, exceeded: None } };
+    let patch = ExportPatch::try_from(wire::ExportPatch {
+        export: Some(export),
+        ..patch
+    });
+    let Some(export) = patch
+        .map(|patch| versions.resolve(base, &patch))
+        .transpose()
+    else {
+        let message = format!(
+            "the server does not have generation {base} of the export; put the whole export"
+        );
+        return Action::Refused {
+            item,
+            refusal: Refusal {
+                reason: UNKNOWN_BASE,
+                message,
+                exceeded: None,
+            },
+        };
     };
     // Patches could otherwise add up to an export that no message can carry.
     let export = export.and_then(|export| check_size(&(&export).into()).map(|()| export));
@@ -174,30 +272,67 @@ pub(super) fn patch(session: &Session, mut patch: wire::ExportPatch, versions: &
 }
 
 /// Sets the cluster of an export. Refuses an export that names another one.
-fn own_export(session: &Session, export: wire::Export) -> Result<(Item, wire::Export), Box<Action>> {
+fn own_export(
+    session: &Session,
+    export: wire::Export,
+) -> Result<(Item, wire::Export), Box<Action>> {
     let cluster = &session.cluster;
     let subject = Subject::Export(export.service.clone().unwrap_or_default());
-    let item = Item { subject, generation: export.generation };
+    let item = Item {
+        subject,
+        generation: export.generation,
+    };
     if !export.cluster.is_empty() && export.cluster != cluster.as_str() {
         let message = format!("cluster {cluster} may not export for another cluster");
-        let refusal = Refusal { reason: "foreign_cluster", message, exceeded: None };
+        let refusal = Refusal {
+            reason: "foreign_cluster",
+            message,
+            exceeded: None,
+        };
         return Err(Action::Refused { item, refusal }.into());
     }
-    Ok((item, wire::Export { cluster: cluster.to_string(), ..export }))
+    Ok((
+        item,
+        wire::Export {
+            cluster: cluster.to_string(),
+            ..export
+        },
+    ))
 }
 
 pub(super) fn remove(session: &Session, remove: wire::RemoveExport) -> Action {
     let service = remove.service.unwrap_or_default();
-    let item = Item { subject: Subject::Export(service.clone()), generation: remove.generation };
+    let item = Item {
+        subject: Subject::Export(service.clone()),
+        generation: remove.generation,
+    };
     let service = ServiceId::try_from(service);
-    Action::of(item, service.map(|service| session.remove_export(service, Generation(remove.generation))))
+    Action::of(
+        item,
+        service.map(|service| session.remove_export(service, Generation(remove.generation))),
+    )
 }
 
 pub(super) fn bundle(session: &Session, bundle: wire::Bundle) -> Action {
-    let item = Item { subject: Subject::Bundle(bundle.trust_domain.clone()), generation: 0 };
-    let Session { cluster, instance, number: session } = session.clone();
+    let item = Item {
+        subject: Subject::Bundle(bundle.trust_domain.clone()),
+        generation: 0,
+    };
+    let Session {
+        cluster,
+        instance,
+        number: session,
+    } = session.clone();
     let bundle = Bundle::try_from(bundle);
-    Action::of(item, bundle.map(|bundle| Command::PutBundle { cluster, instance, session, bundle }))
+    Action::of(
+        item,
+        bundle.map(|bundle| Command::PutBundle {
+            cluster,
+            instance,
+            session,
+            bundle,
+        }),
+    )
 }
 
 #[cfg(test)]
@@ -211,7 +346,10 @@ mod tests {
             instance: "0123456789abcdef0123456789abcdef".parse().unwrap(),
             number: SessionNumber(1),
         };
-        let foreign = wire::Export { cluster: "west".to_owned(), ..wire::Export::default() };
+        let foreign = wire::Export {
+            cluster: "west".to_owned(),
+            ..wire::Export::default()
+        };
         let action = put(&session, foreign);
         assert!(
             matches!(&action, Action::Refused { refusal, .. } if refusal.reason == "foreign_cluster"),

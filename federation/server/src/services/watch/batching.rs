@@ -23,7 +23,9 @@ impl BatchDelay {
     /// Starts a pause after `changes` processed changes, with `watchers` connected to this server.
     pub(super) fn start(&mut self, changes: usize, watchers: i64) {
         let watchers = u32::try_from(watchers.max(0)).unwrap_or(u32::MAX);
-        let messages = u32::try_from(changes).unwrap_or(u32::MAX).saturating_mul(watchers);
+        let messages = u32::try_from(changes)
+            .unwrap_or(u32::MAX)
+            .saturating_mul(watchers);
         self.until = Some(Instant::now() + COST_PER_CHANGE.saturating_mul(messages).min(MAX_DELAY));
     }
 
@@ -42,7 +44,10 @@ mod tests {
         let mut delay = BatchDelay::default();
         assert_eq!(delay.take(), None);
         delay.start(2, 100);
-        assert_eq!(delay.take(), Some(Instant::now() + Duration::from_millis(12)));
+        assert_eq!(
+            delay.take(),
+            Some(Instant::now() + Duration::from_millis(12))
+        );
         delay.start(2, 100);
         tokio::time::advance(Duration::from_millis(12)).await;
         assert_eq!(delay.take(), None);
@@ -53,7 +58,12 @@ mod tests {
         for (changes, watchers) in [(0, 9), (9, -1), (1, 1), (1, 10_000), (usize::MAX, i64::MAX)] {
             let mut delay = BatchDelay::default();
             delay.start(changes, watchers);
-            assert!(delay.take().is_none_or(|until| until <= Instant::now() + MAX_DELAY), "{watchers}");
+            assert!(
+                delay
+                    .take()
+                    .is_none_or(|until| until <= Instant::now() + MAX_DELAY),
+                "{watchers}"
+            );
         }
     }
 }

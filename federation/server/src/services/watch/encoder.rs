@@ -66,7 +66,10 @@ mod tests {
     use super::*;
 
     fn cluster(at: u64) -> Item {
-        Item::Cluster(Cluster { lease: Lease::Expired { at: UnixMillis(at) }, ..testing::cluster("east") })
+        Item::Cluster(Cluster {
+            lease: Lease::Expired { at: UnixMillis(at) },
+            ..testing::cluster("east")
+        })
     }
 
     #[test]

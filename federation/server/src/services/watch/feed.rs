@@ -63,10 +63,23 @@ pub(super) enum Next {
 
 impl Feed {
     /// A watcher that has received everything up to `resume_after`, or nothing.
-    pub(super) fn new(cluster: ClusterId, resume_after: Option<Revision>, accepts_patches: bool) -> Self {
-        let stage = resume_after.map_or(Stage::New, |revision| Stage::Changes(Position::end_of(revision)));
+    pub(super) fn new(
+        cluster: ClusterId,
+        resume_after: Option<Revision>,
+        accepts_patches: bool,
+    ) -> Self {
+        let stage = resume_after.map_or(Stage::New, |revision| {
+            Stage::Changes(Position::end_of(revision))
+        });
         let complete = resume_after.unwrap_or_default();
-        Self { cluster, stage, accepts_patches, complete, progress_due: false, processed: 0 }
+        Self {
+            cluster,
+            stage,
+            accepts_patches,
+            complete,
+            progress_due: false,
+            processed: 0,
+        }
     }
 
     /// The position in the list of changes; `None` while a snapshot is sent.
@@ -89,7 +102,9 @@ impl Feed {
         snapshots: &SharedSnapshots,
         out: &mut VecDeque<Event>,
     ) -> bool {
-        let Stage::Snapshot(reader, after) = &mut self.stage else { return false };
+        let Stage::Snapshot(reader, after) = &mut self.stage else {
+            return false;
+        };
         let Some(snapshot) = reader.state() else {
             self.stage = Stage::New;
             return false;
@@ -102,7 +117,10 @@ impl Feed {
             *after = Some(key);
         }
         if processed < PAGE {
-            out.push_back(Event::SnapshotEnd(snapshot.revision(), snapshot.incarnation()));
+            out.push_back(Event::SnapshotEnd(
+                snapshot.revision(),
+                snapshot.incarnation(),
+            ));
             self.complete = snapshot.revision();
             let next = Stage::Changes(Position::end_of(snapshot.revision()));
             if let Stage::Snapshot(reader, _) = std::mem::replace(&mut self.stage, next) {
@@ -132,10 +150,12 @@ impl Feed {
             self.processed = self.processed.saturating_add(1);
             let key = change.key();
             let event = match state.visible(&self.cluster, key) {
-                Some(item) => {
-                    self.patch(&item, change).map_or(Event::Upsert(item), |patch| Event::Patch(patch.into()))
+                Some(item) => self
+                    .patch(&item, change)
+                    .map_or(Event::Upsert(item), |patch| Event::Patch(patch.into())),
+                None if change.may_have_been_visible_to(&self.cluster) => {
+                    Event::Remove(key.clone())
                 }
-                None if change.may_have_been_visible_to(&self.cluster) => Event::Remove(key.clone()),
                 None => continue,
             };
             out.push_back(event);

@@ -40,7 +40,10 @@ impl WatchPosition {
 impl WatchLags {
     /// Registers a watch stream until the returned value is dropped.
     pub(super) fn open(&self, cluster: ClusterId) -> Arc<WatchPosition> {
-        let watch = Arc::new(WatchPosition { cluster, position: Mutex::new(None) });
+        let watch = Arc::new(WatchPosition {
+            cluster,
+            position: Mutex::new(None),
+        });
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         open.retain(|watch| watch.strong_count() > 0);
         open.push(Arc::downgrade(&watch));
@@ -48,14 +51,25 @@ impl WatchLags {
     }
 
     /// The lag by cluster. Only registered clusters are included, which bounds their number.
-    pub fn now(&self, state: &State, changes: &ChangeLog, now: UnixMillis) -> BTreeMap<ClusterId, Lag> {
+    pub fn now(
+        &self,
+        state: &State,
+        changes: &ChangeLog,
+        now: UnixMillis,
+    ) -> BTreeMap<ClusterId, Lag> {
         let open: Vec<_> = {
             let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
             open.iter().filter_map(Weak::upgrade).collect()
         };
         let mut lags: BTreeMap<ClusterId, Lag> = BTreeMap::new();
-        for watch in open.iter().filter(|watch| state.cluster(&watch.cluster).is_some()) {
-            let position = *watch.position.lock().unwrap_or_else(PoisonError::into_inner);
+        for watch in open
+            .iter()
+            .filter(|watch| state.cluster(&watch.cluster).is_some())
+        {
+            let position = *watch
+                .position
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
             let lag = lag(position, state, changes, now);
             let present = lags.entry(watch.cluster.clone()).or_default();
             *present = Lag {
@@ -73,7 +87,9 @@ fn lag(position: Option<Position>, state: &State, changes: &ChangeLog, now: Unix
     let Some(mut unprocessed) = changes.after(from) else {
         return lag(None, state, changes, now);
     };
-    let Some((_, first)) = unprocessed.next() else { return Lag::default() };
+    let Some((_, first)) = unprocessed.next() else {
+        return Lag::default();
+    };
     Lag {
         queue: 1 + unprocessed.count() as u64,
         revisions: state.revision().0.saturating_sub(from.revision().0),
@@ -90,25 +106,45 @@ mod tests {
 
     #[test]
     fn lag_counts_unprocessed_changes() {
-        let (mut state, mut changes, lags) =
-            (State::default(), ChangeLog::new(10, Revision(0)), WatchLags::default());
+        let (mut state, mut changes, lags) = (
+            State::default(),
+            ChangeLog::new(10, Revision(0)),
+            WatchLags::default(),
+        );
         let [east, west]: [ClusterId; 2] = ["east", "west"].map(|id| id.parse().unwrap());
-        let (first, second, unregistered) =
-            (lags.open(east.clone()), lags.open(east.clone()), lags.open("unregistered".parse().unwrap()));
+        let (first, second, unregistered) = (
+            lags.open(east.clone()),
+            lags.open(east.clone()),
+            lags.open("unregistered".parse().unwrap()),
+        );
         for (revision, cluster) in [(1, &east), (2, &west)] {
             let registration = testing::registration(cluster.as_str(), 0);
             let at = UnixMillis(revision * 1_000);
-            let batch = Batch { at, commands: vec![Command::RegisterCluster(registration)] };
+            let batch = Batch {
+                at,
+                commands: vec![Command::RegisterCluster(registration)],
+            };
             let applied = state.apply(Revision(revision), &batch);
             changes.record(Revision(revision), at, applied);
         }
         let now = || lags.now(&state, &changes, UnixMillis(5_000));
         first.set(Some(Position::end_of(Revision(2))));
         second.set(Some(Position::end_of(Revision(1))));
-        let behind = Lag { queue: 1, revisions: 1, millis: 3_000 };
+        let behind = Lag {
+            queue: 1,
+            revisions: 1,
+            millis: 3_000,
+        };
         assert_eq!(now(), BTreeMap::from([(east.clone(), behind)]));
         second.set(None);
-        assert_eq!(now()[&east], Lag { queue: 2, revisions: 2, millis: 4_000 });
+        assert_eq!(
+            now()[&east],
+            Lag {
+                queue: 2,
+                revisions: 2,
+                millis: 4_000
+            }
+        );
         drop((second, unregistered));
         assert_eq!(now(), BTreeMap::from([(east, Lag::default())]));
     }

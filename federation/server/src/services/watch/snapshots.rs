@@ -44,20 +44,32 @@ impl SharedSnapshots {
 
     /// Returns a recent snapshot in use, or creates one of the present state.
     pub(super) fn open(&self, state: &State, changes: &ChangeLog) -> SnapshotReader {
-        let mut snapshots = self.snapshots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut snapshots = self
+            .snapshots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         snapshots.retain(|snapshot| snapshot.readers.strong_count() > 0);
         if let Some(latest) = snapshots.last()
             && is_recent(&latest.state, changes)
             && let Some(readers) = latest.readers.upgrade()
         {
-            return SnapshotReader { state: Arc::downgrade(&latest.state), _token: readers };
+            return SnapshotReader {
+                state: Arc::downgrade(&latest.state),
+                _token: readers,
+            };
         }
         let (state, token) = (Arc::new(state.clone()), Arc::new(()));
-        let reader = SnapshotReader { state: Arc::downgrade(&state), _token: Arc::clone(&token) };
+        let reader = SnapshotReader {
+            state: Arc::downgrade(&state),
+            _token: Arc::clone(&token),
+        };
         if snapshots.len() >= Self::MAX {
             snapshots.remove(0);
         }
-        snapshots.push(Snapshot { state, readers: Arc::downgrade(&token) });
+        snapshots.push(Snapshot {
+            state,
+            readers: Arc::downgrade(&token),
+        });
         reader
     }
 

@@ -33,18 +33,33 @@ async fn report(federation: &Federation) -> anyhow::Result<()> {
             ..base
         })
     });
-    let export =
-        [("shop", "demo/till"), ("west", "demo/echo")].map(|(cluster, service)| Command::PutExport {
+    let export = [("shop", "demo/till"), ("west", "demo/echo")].map(|(cluster, service)| {
+        Command::PutExport {
             instance: testing::instance(1),
             session: SessionNumber(0),
             export: testing::export(cluster, service).into(),
-        });
-    federation.servers[0].node.propose(register.into_iter().chain(export).collect()).await?;
+        }
+    });
+    federation.servers[0]
+        .node
+        .propose(register.into_iter().chain(export).collect())
+        .await?;
 
     let p50 = 39_000.into();
-    let round_trip = Some(Percentiles { p50, p90: p50, p99: p50 });
-    let link = Link { round_trip, relays: vec![parse("south")], ..Link::default() };
-    let last_minute = LinkCounters { sent_bytes: 1_200_000, ..LinkCounters::default() };
+    let round_trip = Some(Percentiles {
+        p50,
+        p90: p50,
+        p99: p50,
+    });
+    let link = Link {
+        round_trip,
+        relays: vec![parse("south")],
+        ..Link::default()
+    };
+    let last_minute = LinkCounters {
+        sent_bytes: 1_200_000,
+        ..LinkCounters::default()
+    };
     let sample = LinkSample {
         reachable: true,
         round_trip_micros: Some([39_000; 3]),
@@ -72,12 +87,27 @@ async fn status_reports_missing_paths_cut_links_and_unusable_relays() -> anyhow:
     let federation = Federation::start().await;
     eventually(Duration::from_secs(60), async || {
         report(&federation).await.unwrap();
-        let status = federation.admin(0).status(StatusRequest {}).await.unwrap().into_inner();
-        let calls = status.calls.iter().map(|calls| format!("{} {}", calls.cause, calls.callers.join(",")));
+        let status = federation
+            .admin(0)
+            .status(StatusRequest {})
+            .await
+            .unwrap()
+            .into_inner();
+        let calls = status
+            .calls
+            .iter()
+            .map(|calls| format!("{} {}", calls.cause, calls.callers.join(",")));
         let failures = status.proxy_problems.iter().flat_map(|problems| {
-            problems.failures.iter().map(move |failure| format!("{} {}", failure.code, problems.cluster))
+            problems
+                .failures
+                .iter()
+                .map(move |failure| format!("{} {}", failure.code, problems.cluster))
         });
-        calls.chain(failures).eq(["caller_outdated old", "direct_link_cut east", "relay_unusable shop"])
+        calls.chain(failures).eq([
+            "caller_outdated old",
+            "direct_link_cut east",
+            "relay_unusable shop",
+        ])
     })
     .await?;
     federation.stop().await;
@@ -86,21 +116,50 @@ async fn status_reports_missing_paths_cut_links_and_unusable_relays() -> anyhow:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_show_paths_with_round_trips_and_bytes() -> anyhow::Result<()> {
-    let Some(mut browser) = Browser::start().await? else { return Ok(()) };
+    let Some(mut browser) = Browser::start().await? else {
+        return Ok(());
+    };
     let federation = Federation::start().await;
     let pages: [(&str, &[&str]); 5] = [
         ("map", &["A square marks", "east → west"]),
-        ("map?cluster=east", &["relay south · 39 ms · 20 kB/s", "1 service · reverse"]),
-        ("latency?from=east&to=west", &["relay south", "20 kB/s", "no path", "no inbound address"]),
-        ("clusters/shop", &["has no inbound address", "Its relays: gone, south", "no cluster named gone"]),
-        ("clusters/east", &["relay south", "the direct link to west is cut"]),
+        (
+            "map?cluster=east",
+            &["relay south · 39 ms · 20 kB/s", "1 service · reverse"],
+        ),
+        (
+            "latency?from=east&to=west",
+            &["relay south", "20 kB/s", "no path", "no inbound address"],
+        ),
+        (
+            "clusters/shop",
+            &[
+                "has no inbound address",
+                "Its relays: gone, south",
+                "no cluster named gone",
+            ],
+        ),
+        (
+            "clusters/east",
+            &["relay south", "the direct link to west is cut"],
+        ),
     ];
     for (path, texts) in pages {
         for width in [360, 1280] {
             report(&federation).await?;
             browser.set_screen(width, 800, "light").await?;
-            browser.open(&format!("http://{}/dashboard/{path}", federation.servers[0].http), texts).await?;
-            assert_eq!(browser.evaluate("document.documentElement.scrollWidth").await?, width, "{path}");
+            browser
+                .open(
+                    &format!("http://{}/dashboard/{path}", federation.servers[0].http),
+                    texts,
+                )
+                .await?;
+            assert_eq!(
+                browser
+                    .evaluate("document.documentElement.scrollWidth")
+                    .await?,
+                width,
+                "{path}"
+            );
         }
     }
     assert_eq!(browser.take_errors(), [""; 0]);

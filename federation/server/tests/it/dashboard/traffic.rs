@@ -4,7 +4,10 @@ use crate::browser::Browser;
 use crate::harness::Federation;
 use crate::sample::SampleClusterset;
 
-const SAMPLE: SampleClusterset = SampleClusterset { clusters: 6, services: 200 };
+const SAMPLE: SampleClusterset = SampleClusterset {
+    clusters: 6,
+    services: 200,
+};
 
 /// The texts in diagrams that cover another one, or are less than 9 pixels high.
 const UNREADABLE: &str = "{
@@ -15,7 +18,9 @@ const UNREADABLE: &str = "{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn graph_of_200_services_is_readable_and_has_filters() -> anyhow::Result<()> {
-    let Some(mut browser) = Browser::start().await? else { return Ok(()) };
+    let Some(mut browser) = Browser::start().await? else {
+        return Ok(());
+    };
     let federation = Federation::start().await;
     let node = federation.servers[0].node.clone();
     SAMPLE.create(&node).await;
@@ -26,34 +31,53 @@ async fn graph_of_200_services_is_readable_and_has_filters() -> anyhow::Result<(
     let figures = ["864", "12.5 %"];
     let pages: [(&str, &[&str]); 9] = [
         ("graph", &["15 edges", "Select a namespace"]),
-        ("graph?by=workload&window=24h", &["199 edges", "The diagram has the 60 edges"]),
+        (
+            "graph?by=workload&window=24h",
+            &["199 edges", "The diagram has the 60 edges"],
+        ),
         ("graph?show=plaintext", &["7 edges", "no mTLS"]),
         ("graph?by=service&node=svc/shop/images", &figures),
         ("services/shop/images", &figures),
         ("services?q=shop/images", &figures),
         ("map", &["per minute between clusters"]),
-        ("latency?from=dublin&to=oslo", &["p95", "requests p50", "B/s", "retransmissions"]),
+        (
+            "latency?from=dublin&to=oslo",
+            &["p95", "requests p50", "B/s", "retransmissions"],
+        ),
         ("", &["Full mTLS", "Sent/min"]),
     ];
     for (path, texts) in pages {
         for n in 0..SAMPLE.clusters {
-            federation.agent(0, &SAMPLE.cluster(n)).measure(SAMPLE.report(n)).await?;
+            federation
+                .agent(0, &SAMPLE.cluster(n))
+                .measure(SAMPLE.report(n))
+                .await?;
         }
         for width in [360, 1280] {
             browser.set_screen(width, 800, "light").await?;
             browser.open(&url(path), texts).await?;
-            assert_eq!(browser.evaluate("document.documentElement.scrollWidth").await?, width, "{path}");
+            assert_eq!(
+                browser
+                    .evaluate("document.documentElement.scrollWidth")
+                    .await?,
+                width,
+                "{path}"
+            );
         }
         assert_eq!(browser.evaluate(UNREADABLE).await?, "", "{path}");
     }
 
     browser.open(&url("graph"), &["15 edges"]).await?;
     browser.evaluate("document.querySelector('[data-key=\"ns/shop\"]').dispatchEvent(new MouseEvent('click', { bubbles: true, cancelable: true }))").await?;
-    browser.wait_for_texts(&["27 edges", "svc/shop/images"]).await?;
+    browser
+        .wait_for_texts(&["27 edges", "svc/shop/images"])
+        .await?;
     assert_eq!(browser.evaluate(UNREADABLE).await?, "");
     let select = "{ const it = document.querySelector('[name=show]'); it.value = 'failing'; it.dispatchEvent(new Event('input', { bubbles: true })) }";
     browser.evaluate(select).await?;
-    browser.wait_for_texts(&["1 edge", "--namespace shop"]).await?;
+    browser
+        .wait_for_texts(&["1 edge", "--namespace shop"])
+        .await?;
     assert_eq!(browser.take_errors(), [""; 0]);
     renewals.abort();
     federation.stop().await;

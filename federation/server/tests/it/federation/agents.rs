@@ -24,8 +24,10 @@ pub(super) struct Agent {
 pub(super) fn config(federation: &Federation, server: usize, cluster: &str) -> AgentConfig {
     AgentConfig {
         servers: Servers::new(vec![federation.servers[server].api.clone()]).unwrap(),
-        identity: federation
-            .identity(&federation_trust::infra::agent_id(&federation.clusterset, &cluster.parse().unwrap())),
+        identity: federation.identity(&federation_trust::infra::agent_id(
+            &federation.clusterset,
+            &cluster.parse().unwrap(),
+        )),
         bundles: federation.bundles.clone(),
         clusterset: federation.clusterset.clone(),
         store: None,
@@ -46,9 +48,21 @@ pub(super) fn registration(cluster: &str) -> Registration {
 }
 
 /// A report of requests to one service in one cluster.
-pub(super) fn requests(service: &str, target: &str, requests: u32, failed_requests: u32) -> Measurements {
-    let stats = TrafficStats { requests, failed_requests, ..TrafficStats::default() };
-    testing::measured_imports([((testing::parse(service), Some(testing::parse(target))), stats)])
+pub(super) fn requests(
+    service: &str,
+    target: &str,
+    requests: u32,
+    failed_requests: u32,
+) -> Measurements {
+    let stats = TrafficStats {
+        requests,
+        failed_requests,
+        ..TrafficStats::default()
+    };
+    testing::measured_imports([(
+        (testing::parse(service), Some(testing::parse(target))),
+        stats,
+    )])
 }
 
 impl Agent {
@@ -60,20 +74,38 @@ impl Agent {
         exports: &[Export],
     ) -> Self {
         let cluster = registration.cluster.clone();
-        let by_service = exports.iter().map(|export| (export.service.clone(), Arc::new(export.clone())));
-        let publication = Publication { registration, bundle: None, exports: by_service.collect() };
+        let by_service = exports
+            .iter()
+            .map(|export| (export.service.clone(), Arc::new(export.clone())));
+        let publication = Publication {
+            registration,
+            bundle: None,
+            exports: by_service.collect(),
+        };
         let applied = AppliedRevisions::without_proxies(watch::channel(Revision(0)).1);
         let config = config(federation, server, cluster.as_str());
         let (client, handle) =
             AgentClient::new(config, watch::channel(Arc::new(publication)).1, applied).unwrap();
         let ((measurements, reports), (drain, watcher)) = (mpsc::channel(1), drain::channel());
-        tokio::spawn(async move { client.with_measurements(reports).run(watcher).await.unwrap() });
+        tokio::spawn(async move {
+            client
+                .with_measurements(reports)
+                .run(watcher)
+                .await
+                .unwrap()
+        });
         let is_published = |state: &State| {
             state.cluster(&cluster).is_some()
-                && exports.iter().all(|it| state.export(&it.service, &cluster).is_some())
+                && exports
+                    .iter()
+                    .all(|it| state.export(&it.service, &cluster).is_some())
         };
         federation.wait_for_state(is_published).await;
-        Self { handle, measurements, _drain: drain }
+        Self {
+            handle,
+            measurements,
+            _drain: drain,
+        }
     }
 
     /// Returns when the server has answered.
@@ -81,6 +113,9 @@ impl Agent {
         let mut rooms = self.handle.rooms.clone();
         rooms.mark_unchanged();
         self.measurements.send(measurements).await.unwrap();
-        tokio::time::timeout(LONG, rooms.changed()).await.unwrap().unwrap();
+        tokio::time::timeout(LONG, rooms.changed())
+            .await
+            .unwrap()
+            .unwrap();
     }
 }

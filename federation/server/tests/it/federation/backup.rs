@@ -12,11 +12,18 @@ use crate::streams::Publisher;
 async fn backup_from_any_server_contains_all_acknowledged_writes() {
     let federation = Federation::start().await;
     let (leader, follower) = (federation.leader().await, federation.follower().await);
-    let mut east = Publisher::open(federation.agent(leader, "east")).await.unwrap();
+    let mut east = Publisher::open(federation.agent(leader, "east"))
+        .await
+        .unwrap();
     east.commit(Request::Hello(hello("east", '1'))).await;
     let revision = east.commit(Request::Put(export("a", 1, &[]))).await;
 
-    let mut pieces = federation.admin(follower).backup(wire::BackupRequest {}).await.unwrap().into_inner();
+    let mut pieces = federation
+        .admin(follower)
+        .backup(wire::BackupRequest {})
+        .await
+        .unwrap()
+        .into_inner();
     let mut bytes = Vec::new();
     while let Some(piece) = pieces.message().await.unwrap() {
         bytes.extend(piece.bytes);
@@ -31,15 +38,28 @@ async fn backup_from_any_server_contains_all_acknowledged_writes() {
 async fn audit_log_is_complete_at_every_server_and_can_be_followed() {
     let federation = Federation::start().await;
     let (leader, follower) = (federation.leader().await, federation.follower().await);
-    let request = wire::AuditRequest { after: 0, follow: true };
-    let mut followed = federation.admin(follower).audit(request).await.unwrap().into_inner();
+    let request = wire::AuditRequest {
+        after: 0,
+        follow: true,
+    };
+    let mut followed = federation
+        .admin(follower)
+        .audit(request)
+        .await
+        .unwrap()
+        .into_inner();
     federation.token("east").await;
-    let mut east = Publisher::open(federation.agent(leader, "east")).await.unwrap();
+    let mut east = Publisher::open(federation.agent(leader, "east"))
+        .await
+        .unwrap();
     east.commit(Request::Hello(hello("east", '1'))).await;
     east.commit(Request::Put(export("a", 1, &[]))).await;
 
     let mut seen = Vec::new();
-    while seen.last().is_none_or(|(_, action, _)| action != "export_added") {
+    while seen
+        .last()
+        .is_none_or(|(_, action, _)| action != "export_added")
+    {
         let record = followed.message().await.unwrap().unwrap();
         seen.push((record.actor, record.action, record.subject));
     }
@@ -56,8 +76,16 @@ async fn audit_log_is_complete_at_every_server_and_can_be_followed() {
 
     // Without `follow` the stream ends, and `after` skips earlier records.
     let is_complete = async |server: usize| {
-        let request = wire::AuditRequest { after: 3, follow: false };
-        let mut records = federation.admin(server).audit(request).await.unwrap().into_inner();
+        let request = wire::AuditRequest {
+            after: 3,
+            follow: false,
+        };
+        let mut records = federation
+            .admin(server)
+            .audit(request)
+            .await
+            .unwrap()
+            .into_inner();
         let mut numbers = Vec::new();
         while let Some(record) = records.message().await.unwrap() {
             numbers.push(record.number);
@@ -65,7 +93,9 @@ async fn audit_log_is_complete_at_every_server_and_can_be_followed() {
         numbers == [4]
     };
     for server in 0..3 {
-        eventually(LONG, async || is_complete(server).await).await.unwrap();
+        eventually(LONG, async || is_complete(server).await)
+            .await
+            .unwrap();
     }
     federation.stop().await;
 }

@@ -15,10 +15,22 @@ use crate::streams::Publisher;
 
 /// One GET with the profile `https_spiffe`: returns status line and body.
 async fn get(federation: &Federation, path: &str) -> (String, String) {
-    let authorize = Arc::new(FederationServers { clusterset: Some(federation.clusterset.clone()) });
-    let server = ServerAuth::Bundles { bundles: federation.bundles.clone(), authorize };
-    let tls = client_config(ClientTls { identity: None, server, alpn: vec![] }).unwrap();
-    let tcp = tokio::net::TcpStream::connect(federation.servers[0].bundles).await.unwrap();
+    let authorize = Arc::new(FederationServers {
+        clusterset: Some(federation.clusterset.clone()),
+    });
+    let server = ServerAuth::Bundles {
+        bundles: federation.bundles.clone(),
+        authorize,
+    };
+    let tls = client_config(ClientTls {
+        identity: None,
+        server,
+        alpn: vec![],
+    })
+    .unwrap();
+    let tcp = tokio::net::TcpStream::connect(federation.servers[0].bundles)
+        .await
+        .unwrap();
     let name = ServerName::try_from("anything").unwrap();
     let mut stream = TlsConnector::from(tls).connect(name, tcp).await.unwrap();
     let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
@@ -36,7 +48,10 @@ async fn bundle_endpoint_is_public_and_authenticated() {
     assert_eq!(status, "HTTP/1.1 200 OK");
     let own = from_jwks(&federation.clusterset, &body).unwrap();
     assert_eq!(own.authorities, [federation.ca.ca_certificate()]);
-    assert_eq!(get(&federation, "/absent.example").await.0, "HTTP/1.1 404 Not Found");
+    assert_eq!(
+        get(&federation, "/absent.example").await.0,
+        "HTTP/1.1 404 Not Found"
+    );
     assert_eq!(get(&federation, "/%00").await.0, "HTTP/1.1 404 Not Found");
 
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
@@ -47,8 +62,12 @@ async fn bundle_endpoint_is_public_and_authenticated() {
     east.commit(Request::Bundle((&bundle).into())).await;
     let served = async || {
         let (_, body) = get(&federation, "/east.lab").await;
-        from_jwks(&domain, &body).ok().filter(|served| *served == bundle)
+        from_jwks(&domain, &body)
+            .ok()
+            .filter(|served| *served == bundle)
     };
-    federation_kit::testing::eventually(LONG, served).await.unwrap();
+    federation_kit::testing::eventually(LONG, served)
+        .await
+        .unwrap();
     federation.stop().await;
 }

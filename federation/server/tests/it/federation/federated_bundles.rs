@@ -13,12 +13,20 @@ use crate::harness::{Federation, LONG, hello};
 use crate::streams::Publisher;
 
 fn by_web(partner: &MockEndpoint) -> Relationship {
-    Relationship { endpoint: partner.url("/").parse().unwrap(), profile: EndpointProfile::HttpsWeb }
+    Relationship {
+        endpoint: partner.url("/").parse().unwrap(),
+        profile: EndpointProfile::HttpsWeb,
+    }
 }
 
 fn by_spiffe(partner: &MockEndpoint, endpoint_id: &str) -> Relationship {
-    let profile = EndpointProfile::HttpsSpiffe { endpoint_id: endpoint_id.parse().unwrap() };
-    Relationship { profile, ..by_web(partner) }
+    let profile = EndpointProfile::HttpsSpiffe {
+        endpoint_id: endpoint_id.parse().unwrap(),
+    };
+    Relationship {
+        profile,
+        ..by_web(partner)
+    }
 }
 
 fn reason(fetched: Result<Bundle, FetchError>) -> &'static str {
@@ -41,7 +49,10 @@ async fn spiffe_endpoint_is_verified_and_limited_to_its_domain() {
     let other = by_spiffe(&partner, "spiffe://partner.example/other");
     assert_eq!(reason(fetch(&other, Some(&bundle)).await), "unreachable");
     let forged = MockEndpoint::start("partner.example").await;
-    assert_eq!(reason(fetch(&relationship, Some(&forged.bundle(3))).await), "unreachable");
+    assert_eq!(
+        reason(fetch(&relationship, Some(&forged.bundle(3))).await),
+        "unreachable"
+    );
     assert_eq!(reason(fetch(&relationship, None).await), "no_bundle");
     // The profile `https_web` does not accept a SPIFFE certificate.
     assert_eq!(reason(fetch(&by_web(&partner), None).await), "unreachable");
@@ -50,23 +61,42 @@ async fn spiffe_endpoint_is_verified_and_limited_to_its_domain() {
     let other_endpoint = MockEndpoint::start("other.example").await;
     let twice = to_jwks(&bundle).replacen("\"keys\"", "\"keys\": [], \"keys\"", 1);
     for (answer, expected) in [
-        (MockResponse::Json(to_jwks(&other_endpoint.bundle(3))), "not_a_bundle"),
+        (
+            MockResponse::Json(to_jwks(&other_endpoint.bundle(3))),
+            "not_a_bundle",
+        ),
         (MockResponse::Json(twice), "not_a_bundle"),
         (MockResponse::Json("{".to_owned()), "not_a_bundle"),
-        (MockResponse::Json("{\"keys\": [\"\u{0}\"]}".to_owned()), "not_a_bundle"),
+        (
+            MockResponse::Json("{\"keys\": [\"\u{0}\"]}".to_owned()),
+            "not_a_bundle",
+        ),
         (MockResponse::Megabytes(100), "too_large"),
         (MockResponse::Status("404 Not Found"), "status"),
         (MockResponse::Status("500 Internal Server Error"), "status"),
-        (MockResponse::Redirect(partner.url("/").replace("https", "http")), "bad_redirect"),
-        (MockResponse::Redirect(partner.url("/").replace("https://", "https://ann:secret@")), "bad_redirect"),
+        (
+            MockResponse::Redirect(partner.url("/").replace("https", "http")),
+            "bad_redirect",
+        ),
+        (
+            MockResponse::Redirect(partner.url("/").replace("https://", "https://ann:secret@")),
+            "bad_redirect",
+        ),
         // An endless redirect.
         (MockResponse::Redirect(partner.url("/")), "bad_redirect"),
         // A redirect to an endpoint with another identity.
-        (MockResponse::Redirect(other_endpoint.url("/")), "unreachable"),
+        (
+            MockResponse::Redirect(other_endpoint.url("/")),
+            "unreachable",
+        ),
     ] {
         let case = format!("{answer:?}");
         partner.set_response(answer);
-        assert_eq!(reason(fetch(&relationship, Some(&bundle)).await), expected, "{case}");
+        assert_eq!(
+            reason(fetch(&relationship, Some(&bundle)).await),
+            expected,
+            "{case}"
+        );
     }
     // A redirect to another endpoint with the same identity is followed.
     let moved = MockEndpoint::same_identity(&partner).await;
@@ -79,16 +109,30 @@ async fn spiffe_endpoint_is_verified_and_limited_to_its_domain() {
 async fn web_endpoint_is_verified_by_host_name() {
     let web = WebCa::new();
     let domain: TrustDomain = "partner.example".parse().unwrap();
-    let (partner, other_host) =
-        (MockEndpoint::web(&web, "localhost").await, MockEndpoint::web(&web, "elsewhere").await);
+    let (partner, other_host) = (
+        MockEndpoint::web(&web, "localhost").await,
+        MockEndpoint::web(&web, "elsewhere").await,
+    );
     let fetcher = Fetcher::new(Some(&web.file)).unwrap();
     for served in [&partner, &other_host] {
         served.set_response(MockResponse::Json(to_jwks(&partner.bundle(1))));
     }
-    assert_eq!(fetcher.fetch(&domain, &by_web(&partner), None).await.unwrap(), partner.bundle(1));
-    assert_eq!(reason(fetcher.fetch(&domain, &by_web(&other_host), None).await), "unreachable");
+    assert_eq!(
+        fetcher
+            .fetch(&domain, &by_web(&partner), None)
+            .await
+            .unwrap(),
+        partner.bundle(1)
+    );
+    assert_eq!(
+        reason(fetcher.fetch(&domain, &by_web(&other_host), None).await),
+        "unreachable"
+    );
     partner.set_response(MockResponse::Redirect(other_host.url("/")));
-    assert_eq!(reason(fetcher.fetch(&domain, &by_web(&partner), None).await), "unreachable");
+    assert_eq!(
+        reason(fetcher.fetch(&domain, &by_web(&partner), None).await),
+        "unreachable"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,13 +149,24 @@ async fn last_valid_bundle_stays_until_replaced_or_relationship_ends() {
     };
     // Without a bundle the endpoint cannot be verified.
     let refused = admin.federate(request(partner.url("/"))).await.unwrap_err();
-    assert_eq!((refused.code(), super::reason(&refused)), (Code::FailedPrecondition, "no_bundle"));
+    assert_eq!(
+        (refused.code(), super::reason(&refused)),
+        (Code::FailedPrecondition, "no_bundle")
+    );
     for (domain, reason) in [("lab", "own_trust_domain"), ("Partner", "bad_trust_domain")] {
-        let request = wire::FederateRequest { trust_domain: domain.to_owned(), ..request(partner.url("/")) };
-        assert_eq!(super::reason(&admin.federate(request).await.unwrap_err()), reason);
+        let request = wire::FederateRequest {
+            trust_domain: domain.to_owned(),
+            ..request(partner.url("/"))
+        };
+        assert_eq!(
+            super::reason(&admin.federate(request).await.unwrap_err()),
+            reason
+        );
     }
-    let bootstrap =
-        wire::FederateRequest { bundle: Some((&partner.bundle(9)).into()), ..request(partner.url("/")) };
+    let bootstrap = wire::FederateRequest {
+        bundle: Some((&partner.bundle(9)).into()),
+        ..request(partner.url("/"))
+    };
     admin.federate(bootstrap).await.unwrap();
 
     // The bundle as a cluster sees it.
@@ -133,12 +188,26 @@ async fn last_valid_bundle_stays_until_replaced_or_relationship_ends() {
     eventually(LONG, seen(3, 1)).await.unwrap();
 
     // An older bundle is ignored. The URL changes only to trigger a fetch at once.
-    partner.set_response(MockResponse::Json(to_jwks(&Bundle { authorities: vec![], ..partner.bundle(2) })));
-    admin.federate(request(partner.url("/?again"))).await.unwrap();
+    partner.set_response(MockResponse::Json(to_jwks(&Bundle {
+        authorities: vec![],
+        ..partner.bundle(2)
+    })));
+    admin
+        .federate(request(partner.url("/?again")))
+        .await
+        .unwrap();
     let status_with_problem = async || {
-        let answer = admin.clone().relationships(wire::RelationshipsRequest {}).await.unwrap().into_inner();
+        let answer = admin
+            .clone()
+            .relationships(wire::RelationshipsRequest {})
+            .await
+            .unwrap()
+            .into_inner();
         let partner = answer.relationships.into_iter().next().unwrap();
-        partner.problem.contains("is not newer than 3").then_some(partner)
+        partner
+            .problem
+            .contains("is not newer than 3")
+            .then_some(partner)
     };
     let partner_status = eventually(LONG, status_with_problem).await.unwrap();
     assert_eq!(partner_status.endpoint_url, partner.url("/?again"));
@@ -146,21 +215,40 @@ async fn last_valid_bundle_stays_until_replaced_or_relationship_ends() {
     assert!(federation.servers[0].metrics.fetch_count("stale_bundle") > 0);
 
     // A bundle without CAs is valid and revokes the domain.
-    partner.set_response(MockResponse::Json(to_jwks(&Bundle { authorities: vec![], ..partner.bundle(4) })));
-    admin.federate(request(partner.url("/?once more"))).await.unwrap();
+    partner.set_response(MockResponse::Json(to_jwks(&Bundle {
+        authorities: vec![],
+        ..partner.bundle(4)
+    })));
+    admin
+        .federate(request(partner.url("/?once more")))
+        .await
+        .unwrap();
     eventually(LONG, seen(4, 0)).await.unwrap();
 
     // No cluster can register a federated trust domain.
-    let claim = wire::Registration { trust_domain: "partner.example".to_owned(), ..hello("east", '1') };
+    let claim = wire::Registration {
+        trust_domain: "partner.example".to_owned(),
+        ..hello("east", '1')
+    };
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
-    assert_eq!(east.refused(Request::Hello(claim)).await, "trust_domain_federated");
-    let end = wire::EndRelationshipRequest { trust_domain: "partner.example".to_owned() };
+    assert_eq!(
+        east.refused(Request::Hello(claim)).await,
+        "trust_domain_federated"
+    );
+    let end = wire::EndRelationshipRequest {
+        trust_domain: "partner.example".to_owned(),
+    };
     admin.end_relationship(end.clone()).await.unwrap();
     let is_removed = || {
-        let bundle = federation.servers[1].node.read(|state, _| state.bundle(&partner.domain).cloned());
+        let bundle = federation.servers[1]
+            .node
+            .read(|state, _| state.bundle(&partner.domain).cloned());
         std::future::ready(bundle.is_none())
     };
     eventually(LONG, is_removed).await.unwrap();
-    assert_eq!(super::reason(&admin.end_relationship(end).await.unwrap_err()), "not_federated");
+    assert_eq!(
+        super::reason(&admin.end_relationship(end).await.unwrap_err()),
+        "not_federated"
+    );
     federation.stop().await;
 }

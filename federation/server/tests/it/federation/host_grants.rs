@@ -9,8 +9,14 @@ use super::reason;
 use crate::harness::Federation;
 
 pub(super) fn request(host: &str, cluster: &str, weight: u32) -> wire::GrantHostRequest {
-    let grant = wire::HostGrant { priority: 1, weight: Some(weight) };
-    wire::GrantHostRequest { host: host.to_owned(), grants: [(cluster.to_owned(), grant)].into() }
+    let grant = wire::HostGrant {
+        priority: 1,
+        weight: Some(weight),
+    };
+    wire::GrantHostRequest {
+        host: host.to_owned(),
+        grants: [(cluster.to_owned(), grant)].into(),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -25,18 +31,35 @@ async fn operator_grants_and_revokes_a_host() {
         (request("example.com", "south", 1), "unknown_cluster"),
         (request("example.com", "east", 0), "bad_grant"),
     ] {
-        assert_eq!(reason(&admin.grant_host(request).await.unwrap_err()), expected);
+        assert_eq!(
+            reason(&admin.grant_host(request).await.unwrap_err()),
+            expected
+        );
     }
     let wait_for_grant = async |expected: Option<HostGrant>| {
         let host = parse("*.example.com");
         federation
-            .wait_for_state(|state| state.clusters().all(|it| it.host_grants.get(&host) == expected.as_ref()))
+            .wait_for_state(|state| {
+                state
+                    .clusters()
+                    .all(|it| it.host_grants.get(&host) == expected.as_ref())
+            })
             .await;
     };
-    admin.grant_host(request("*.Example.com.", "east", 3)).await.unwrap();
-    wait_for_grant(Some(HostGrant { priority: 1, weight: Some(3) })).await;
     admin
-        .grant_host(wire::GrantHostRequest { host: "*.example.com".to_owned(), ..Default::default() })
+        .grant_host(request("*.Example.com.", "east", 3))
+        .await
+        .unwrap();
+    wait_for_grant(Some(HostGrant {
+        priority: 1,
+        weight: Some(3),
+    }))
+    .await;
+    admin
+        .grant_host(wire::GrantHostRequest {
+            host: "*.example.com".to_owned(),
+            ..Default::default()
+        })
         .await
         .unwrap();
     wait_for_grant(None).await;

@@ -48,7 +48,11 @@ impl WebCa {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let file = dir.path().join("roots.pem");
         std::fs::write(&file, params.self_signed(&key).unwrap().pem()).unwrap();
-        Self { file, issuer: Issuer::new(params, key), _dir: dir }
+        Self {
+            file,
+            issuer: Issuer::new(params, key),
+            _dir: dir,
+        }
     }
 }
 
@@ -67,7 +71,9 @@ impl MockEndpoint {
     async fn by_spiffe(ca: Arc<DomainCa>) -> Self {
         let key = PrivateKey::generate().unwrap();
         let csr = verify_csr(&key.csr().unwrap().0).unwrap();
-        let id = format!("spiffe://{}/spire/server", ca.domain()).parse().unwrap();
+        let id = format!("spiffe://{}/spire/server", ca.domain())
+            .parse()
+            .unwrap();
         let chain = ca.issue(&csr, &id, lifetime()).unwrap();
         let identity = SharedIdentity::new(Identity::new(chain, &key).unwrap());
         let tls = builder().with_cert_resolver(Arc::new(identity));
@@ -80,7 +86,9 @@ impl MockEndpoint {
         let params = CertificateParams::new(vec![name.to_owned()]).unwrap();
         let certificate = params.signed_by(&key, &web.issuer).unwrap();
         let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
-        let tls = builder().with_single_cert(vec![certificate.der().clone()], key).unwrap();
+        let tls = builder()
+            .with_single_cert(vec![certificate.der().clone()], key)
+            .unwrap();
         let ca = DomainCa::create(&"partner.example".parse().unwrap(), lifetime()).unwrap();
         Self::serve(Arc::new(ca), "localhost", tls).await
     }
@@ -93,12 +101,20 @@ impl MockEndpoint {
         tokio::spawn(async move {
             while let Ok((tcp, _)) = listener.accept().await {
                 // Clients that reject the certificate or the response close the connection; that is expected.
-                let Ok(stream) = tls.accept(tcp).await else { continue };
+                let Ok(stream) = tls.accept(tcp).await else {
+                    continue;
+                };
                 let response = shared_response.lock().unwrap().clone();
                 let _ = respond(BufReader::new(stream), response).await;
             }
         });
-        Self { domain: ca.domain().clone(), ca, host, address, response }
+        Self {
+            domain: ca.domain().clone(),
+            ca,
+            host,
+            address,
+            response,
+        }
     }
 
     pub(crate) fn set_response(&self, response: MockResponse) {
@@ -110,13 +126,21 @@ impl MockEndpoint {
     }
 
     pub(crate) fn bundle(&self, sequence: u64) -> Bundle {
-        Bundle::new(self.domain.clone(), vec![self.ca.ca_certificate()], sequence, 60)
+        Bundle::new(
+            self.domain.clone(),
+            vec![self.ca.ca_certificate()],
+            sequence,
+            60,
+        )
     }
 }
 
 fn builder() -> rustls::ConfigBuilder<ServerConfig, rustls::server::WantsServerCert> {
     let builder = ServerConfig::builder_with_provider(provider());
-    builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth()
+    builder
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
 }
 
 async fn respond<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin>(
@@ -131,10 +155,14 @@ async fn respond<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin>(
         MockResponse::Json(body) => ("200 OK", String::new(), body),
         MockResponse::Redirect(url) => ("302 Found", format!("location: {url}\r\n"), String::new()),
         MockResponse::Status(status) => (status, String::new(), String::new()),
-        MockResponse::Megabytes(number) => ("200 OK", String::new(), " ".repeat(number * 1024 * 1024)),
+        MockResponse::Megabytes(number) => {
+            ("200 OK", String::new(), " ".repeat(number * 1024 * 1024))
+        }
     };
-    let head =
-        format!("HTTP/1.1 {status}\r\n{header}content-length: {}\r\nconnection: close\r\n\r\n", body.len());
+    let head = format!(
+        "HTTP/1.1 {status}\r\n{header}content-length: {}\r\nconnection: close\r\n\r\n",
+        body.len()
+    );
     stream.write_all(head.as_bytes()).await?;
     stream.write_all(body.as_bytes()).await?;
     stream.shutdown().await

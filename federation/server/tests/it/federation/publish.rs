@@ -26,10 +26,15 @@ async fn sync_point_removes_unlisted_exports() {
     second.commit(Request::Hello(hello("east", '1'))).await;
     second.commit(Request::Put(export("a", 1, &[]))).await;
     // A refused update counts as listed: the previous export stays.
-    let invalid = wire::Export { ports: vec![wire::ServicePort::default()], ..export("b", 2, &[]) };
+    let invalid = wire::Export {
+        ports: vec![wire::ServicePort::default()],
+        ..export("b", 2, &[])
+    };
     assert_eq!(second.refused(Request::Put(invalid)).await, "invalid");
     let revision = second.commit(Request::SyncPoint(wire::SyncPoint {})).await;
-    let mut watcher = Watcher::open(federation.agent(2, "west"), FederationView::default()).await.unwrap();
+    let mut watcher = Watcher::open(federation.agent(2, "west"), FederationView::default())
+        .await
+        .unwrap();
     watcher.wait_for_revision(revision).await;
     assert_eq!(watcher.exports().keys().collect::<Vec<_>>(), ["a", "b"]);
     federation.stop().await;
@@ -55,46 +60,92 @@ async fn stream_without_changes_commits_only_its_hello() {
     drop(first);
 
     let hash_of = |export: wire::Export| {
-        let export = Export::try_from(wire::Export { cluster: "east".to_owned(), ..export }).unwrap();
+        let export = Export::try_from(wire::Export {
+            cluster: "east".to_owned(),
+            ..export
+        })
+        .unwrap();
         ContentHash::of_export(&export).to_vec()
     };
-    let offered =
-        |name: &str, hash: Vec<u8>| wire::OfferedExport { service: Some(service(name)), content_hash: hash };
+    let offered = |name: &str, hash: Vec<u8>| wire::OfferedExport {
+        service: Some(service(name)),
+        content_hash: hash,
+    };
     let offer = |exports: Vec<wire::OfferedExport>| {
         let bundle = Bundle::try_from(bundle.clone()).unwrap();
-        Request::Offer(wire::Offer { exports, bundle_hash: ContentHash::of_bundle(&bundle).to_vec() })
+        Request::Offer(wire::Offer {
+            exports,
+            bundle_hash: ContentHash::of_bundle(&bundle).to_vec(),
+        })
     };
     let known = |generation, same| wire::Known { generation, same };
     // Through another server, which has to catch up first.
     let mut second = Publisher::open(federation.agent(1, "east")).await.unwrap();
-    let opened = second.request(Request::Hello(hello("east", '1'))).await.unwrap();
-    let Response::Committed(opened) = opened else { panic!("{opened:?}") };
-    assert_eq!(opened.features, [wire::Feature::Offer, wire::Feature::Patch].map(i32::from));
+    let opened = second
+        .request(Request::Hello(hello("east", '1')))
+        .await
+        .unwrap();
+    let Response::Committed(opened) = opened else {
+        panic!("{opened:?}")
+    };
+    assert_eq!(
+        opened.features,
+        [wire::Feature::Offer, wire::Feature::Patch].map(i32::from)
+    );
     let all = ["a", "b", "c"].map(|name| offered(name, hash_of(export(name, 9, &[]))));
     let compared = second.request(offer(all.to_vec())).await.unwrap();
-    let Response::Compared(compared) = compared else { panic!("{compared:?}") };
+    let Response::Compared(compared) = compared else {
+        panic!("{compared:?}")
+    };
     assert_eq!(compared.exports, vec![known(Some(5), true); 3]);
     assert!(compared.bundle_same && compared.revision >= opened.revision);
     let synced = second.commit(Request::SyncPoint(wire::SyncPoint {})).await;
     assert!(opened.revision > last);
-    assert_eq!(synced, opened.revision, "only the hello was committed for this stream");
+    assert_eq!(
+        synced, opened.revision,
+        "only the hello was committed for this stream"
+    );
 
     // Differing exports are reported, exports that are not offered are removed, and an invalid name matches nothing.
     let narrowed = hash_of(export("b", 5, &["west".parse().unwrap()]));
-    let invalid_export = wire::OfferedExport { service: None, content_hash: vec![0; 1_000] };
-    let some = vec![offered("b", narrowed), invalid_export, offered("new", Vec::new())];
+    let invalid_export = wire::OfferedExport {
+        service: None,
+        content_hash: vec![0; 1_000],
+    };
+    let some = vec![
+        offered("b", narrowed),
+        invalid_export,
+        offered("new", Vec::new()),
+    ];
     let mut third = Publisher::open(federation.agent(2, "east")).await.unwrap();
     third.commit(Request::Hello(hello("east", '1'))).await;
     let compared = third.request(offer(some)).await.unwrap();
-    let Response::Compared(compared) = compared else { panic!("{compared:?}") };
-    assert_eq!(compared.exports, [known(Some(5), false), known(None, false), known(None, false)]);
+    let Response::Compared(compared) = compared else {
+        panic!("{compared:?}")
+    };
+    assert_eq!(
+        compared.exports,
+        [
+            known(Some(5), false),
+            known(None, false),
+            known(None, false)
+        ]
+    );
     let revision = third.commit(Request::SyncPoint(wire::SyncPoint {})).await;
     let node = &federation.servers[0].node;
     assert!(node.wait_applied(Revision(revision), LONG).await);
-    let left = node.read(|state, _| state.exports().map(|e| e.service.to_string()).collect::<Vec<_>>());
+    let left = node.read(|state, _| {
+        state
+            .exports()
+            .map(|e| e.service.to_string())
+            .collect::<Vec<_>>()
+    });
     assert_eq!(left, ["demo/b"]);
     let many = vec![offered("a", Vec::new()); 257];
-    assert_eq!(reason(&third.request(offer(many)).await.unwrap_err()), "too_many");
+    assert_eq!(
+        reason(&third.request(offer(many)).await.unwrap_err()),
+        "too_many"
+    );
     federation.stop().await;
 }
 
@@ -105,12 +156,25 @@ async fn cluster_writes_only_what_it_owns() {
     west.commit(Request::Hello(hello("west", '2'))).await;
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
     for domain in ["west.lab", "lab", "x.west.lab"] {
-        let claim = wire::Registration { trust_domain: domain.to_owned(), ..hello("east", '1') };
-        assert_eq!(east.refused(Request::Hello(claim)).await, "not_owner", "{domain}");
+        let claim = wire::Registration {
+            trust_domain: domain.to_owned(),
+            ..hello("east", '1')
+        };
+        assert_eq!(
+            east.refused(Request::Hello(claim)).await,
+            "not_owner",
+            "{domain}"
+        );
     }
     east.commit(Request::Hello(hello("east", '1'))).await;
-    let outdated = wire::Export { cluster: "west".to_owned(), ..export("a", 1, &[]) };
-    assert_eq!(east.refused(Request::Put(outdated)).await, "foreign_cluster");
+    let outdated = wire::Export {
+        cluster: "west".to_owned(),
+        ..export("a", 1, &[])
+    };
+    assert_eq!(
+        east.refused(Request::Put(outdated)).await,
+        "foreign_cluster"
+    );
     let bundle = |domain: &str| wire::Bundle {
         trust_domain: domain.to_owned(),
         authorities: vec![vec![1, 2, 3]],
@@ -118,14 +182,24 @@ async fn cluster_writes_only_what_it_owns() {
         refresh_hint_seconds: 1,
         ..Default::default()
     };
-    assert_eq!(east.refused(Request::Bundle(bundle("west.lab"))).await, "not_owner");
+    assert_eq!(
+        east.refused(Request::Bundle(bundle("west.lab"))).await,
+        "not_owner"
+    );
     east.commit(Request::Bundle(bundle("east.lab"))).await;
     assert_eq!(
-        east.refused(Request::Bundle(wire::Bundle { sequence: 0, ..bundle("east.lab") })).await,
+        east.refused(Request::Bundle(wire::Bundle {
+            sequence: 0,
+            ..bundle("east.lab")
+        }))
+        .await,
         "stale_bundle"
     );
     east.commit(Request::Put(export("a", 5, &[]))).await;
-    assert_eq!(east.refused(Request::Put(export("a", 4, &[]))).await, "stale_generation");
+    assert_eq!(
+        east.refused(Request::Put(export("a", 4, &[]))).await,
+        "stale_generation"
+    );
     federation.stop().await;
 }
 
@@ -136,32 +210,84 @@ async fn second_agent_is_refused_also_after_the_first_has_stopped() {
     first.commit(Request::Hello(hello("east", '1'))).await;
 
     let mut second = Publisher::open(federation.agent(1, "east")).await.unwrap();
-    let refusal = second.request(Request::Hello(hello("east", '2'))).await.unwrap_err();
-    assert_eq!((refusal.code(), reason(&refusal)), (Code::FailedPrecondition, "held_by_another"));
-    assert!(refusal.message().contains("held by another agent"), "{refusal}");
+    let refusal = second
+        .request(Request::Hello(hello("east", '2')))
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (refusal.code(), reason(&refusal)),
+        (Code::FailedPrecondition, "held_by_another")
+    );
+    assert!(
+        refusal.message().contains("held by another agent"),
+        "{refusal}"
+    );
     let (asks, requests) = tokio::sync::mpsc::channel(4);
-    let report = |digit| wire::ReportRequest { instance: instance(digit), ..wire::ReportRequest::default() };
+    let report = |digit| wire::ReportRequest {
+        instance: instance(digit),
+        ..wire::ReportRequest::default()
+    };
     asks.send(report('1')).await.unwrap();
     let stream = tokio_stream::wrappers::ReceiverStream::new(requests);
-    let mut leases = federation.agent(2, "east").report(stream).await.unwrap().into_inner();
-    let until = leases.message().await.unwrap().unwrap().lease_until_unix_millis;
+    let mut leases = federation
+        .agent(2, "east")
+        .report(stream)
+        .await
+        .unwrap()
+        .into_inner();
+    let until = leases
+        .message()
+        .await
+        .unwrap()
+        .unwrap()
+        .lease_until_unix_millis;
     asks.send(report('1')).await.unwrap();
-    assert!(leases.message().await.unwrap().unwrap().lease_until_unix_millis >= until);
+    assert!(
+        leases
+            .message()
+            .await
+            .unwrap()
+            .unwrap()
+            .lease_until_unix_millis
+            >= until
+    );
     asks.send(report('2')).await.unwrap();
-    assert_eq!(reason(&leases.message().await.unwrap_err()), "held_by_another");
+    assert_eq!(
+        reason(&leases.message().await.unwrap_err()),
+        "held_by_another"
+    );
 
     let has_expired = async || {
-        let state = federation.admin(1).status(wire::StatusRequest {}).await.unwrap().into_inner();
+        let state = federation
+            .admin(1)
+            .status(wire::StatusRequest {})
+            .await
+            .unwrap()
+            .into_inner();
         state.expired.iter().any(|cluster| cluster.id == "east")
     };
     eventually(LONG, has_expired).await.unwrap();
     let mut second = Publisher::open(federation.agent(1, "east")).await.unwrap();
-    let refusal = second.request(Request::Hello(hello("east", '2'))).await.unwrap_err();
+    let refusal = second
+        .request(Request::Hello(hello("east", '2')))
+        .await
+        .unwrap_err();
     assert_eq!(reason(&refusal), "held_by_another");
-    assert!(refusal.message().contains("isthmus clusters remove east"), "{refusal}");
-    let status = federation.admin(1).status(wire::StatusRequest {}).await.unwrap().into_inner();
-    let refused =
-        wire::RefusedAgent { cluster: "east".to_owned(), instance: instance('2'), ..Default::default() };
+    assert!(
+        refusal.message().contains("isthmus clusters remove east"),
+        "{refusal}"
+    );
+    let status = federation
+        .admin(1)
+        .status(wire::StatusRequest {})
+        .await
+        .unwrap()
+        .into_inner();
+    let refused = wire::RefusedAgent {
+        cluster: "east".to_owned(),
+        instance: instance('2'),
+        ..Default::default()
+    };
     assert_eq!(status.refused_agents, [refused]);
     // The first agent can return.
     let mut first = Publisher::open(federation.agent(2, "east")).await.unwrap();
@@ -178,10 +304,21 @@ async fn newer_publish_stream_fences_the_older_one() {
     // The same agent, through another server that may not have applied the first session yet.
     let mut newer = Publisher::open(federation.agent(1, "east")).await.unwrap();
     newer.commit(Request::Hello(hello("east", '1'))).await;
-    let refusal = older.request(Request::Put(export("a", 9, &[]))).await.unwrap_err();
-    assert_eq!((refusal.code(), reason(&refusal)), (Code::FailedPrecondition, "fenced"));
+    let refusal = older
+        .request(Request::Put(export("a", 9, &[])))
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (refusal.code(), reason(&refusal)),
+        (Code::FailedPrecondition, "fenced")
+    );
     // A repeated hello updates the registration.
-    newer.commit(Request::Hello(wire::Registration { region: "eu".to_owned(), ..hello("east", '1') })).await;
+    newer
+        .commit(Request::Hello(wire::Registration {
+            region: "eu".to_owned(),
+            ..hello("east", '1')
+        }))
+        .await;
     let revision = newer.commit(Request::Put(export("a", 2, &[]))).await;
     let node = &federation.servers[2].node;
     assert!(node.wait_applied(Revision(revision), LONG).await);
@@ -203,16 +340,31 @@ async fn invalid_messages_are_refused_without_affecting_other_clusters() {
     let mut big = Publisher::open(federation.agent(0, "east")).await.unwrap();
     big.commit(Request::Hello(hello("east", '1'))).await;
     let huge = wire::Export {
-        annotations: [("note".to_owned(), "x".repeat(federation_api::MAX_MESSAGE_BYTES))].into(),
+        annotations: [(
+            "note".to_owned(),
+            "x".repeat(federation_api::MAX_MESSAGE_BYTES),
+        )]
+        .into(),
         ..export("a", 1, &[])
     };
     let refusal = big.request(Request::Put(huge)).await.unwrap_err();
     assert_eq!(refusal.code(), Code::OutOfRange, "{refusal}");
-    assert_eq!(federation.servers[0].metrics.refusal_count("message_too_large"), 1);
+    assert_eq!(
+        federation.servers[0]
+            .metrics
+            .refusal_count("message_too_large"),
+        1
+    );
 
     let mut without_hello = Publisher::open(federation.agent(0, "east")).await.unwrap();
-    let refusal = without_hello.request(Request::Put(export("a", 1, &[]))).await.unwrap_err();
-    assert_eq!((refusal.code(), reason(&refusal)), (Code::FailedPrecondition, "no_hello"));
+    let refusal = without_hello
+        .request(Request::Put(export("a", 1, &[])))
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (refusal.code(), reason(&refusal)),
+        (Code::FailedPrecondition, "no_hello")
+    );
     good.commit(Request::Put(export("b", 1, &[]))).await;
 
     let mut open = Vec::new();
@@ -222,8 +374,15 @@ async fn invalid_messages_are_refused_without_affecting_other_clusters() {
             Err(refusal) => break refusal,
         }
     };
-    assert_eq!((refusal.code(), reason(&refusal)), (Code::ResourceExhausted, "too_many_streams"));
-    assert!(Watcher::open(federation.agent(0, "west"), FederationView::default()).await.is_ok());
+    assert_eq!(
+        (refusal.code(), reason(&refusal)),
+        (Code::ResourceExhausted, "too_many_streams")
+    );
+    assert!(
+        Watcher::open(federation.agent(0, "west"), FederationView::default())
+            .await
+            .is_ok()
+    );
     federation.stop().await;
 }
 
@@ -233,12 +392,19 @@ async fn two_agents_with_a_copied_identity_are_reported() {
     let leader = federation.leader().await;
     let mut streams = Vec::new();
     for server in [leader, federation.follower().await] {
-        let mut east = Publisher::open(federation.agent(server, "east")).await.unwrap();
+        let mut east = Publisher::open(federation.agent(server, "east"))
+            .await
+            .unwrap();
         east.commit(Request::Hello(hello("east", '1'))).await;
         streams.push(east);
     }
     let reported = eventually(LONG * 3, async || {
-        let status = federation.admin(leader).status(wire::StatusRequest {}).await.unwrap().into_inner();
+        let status = federation
+            .admin(leader)
+            .status(wire::StatusRequest {})
+            .await
+            .unwrap()
+            .into_inner();
         status.refused_agents.first().cloned()
     });
     let copied = wire::RefusedAgent {
@@ -256,9 +422,16 @@ async fn two_agents_with_a_copied_identity_are_reported() {
 async fn host_names_of_gateways_are_replicated() {
     let federation = Federation::start().await;
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
-    let named =
-        wire::NamedGateway { host: "lb.example".to_owned(), port: 443, weight: 1, ..Default::default() };
-    let registration = wire::Registration { named_gateways: vec![named], ..hello("east", '1') };
+    let named = wire::NamedGateway {
+        host: "lb.example".to_owned(),
+        port: 443,
+        weight: 1,
+        ..Default::default()
+    };
+    let registration = wire::Registration {
+        named_gateways: vec![named],
+        ..hello("east", '1')
+    };
     let revision = east.commit(Request::Hello(registration)).await;
     let node = &federation.servers[2].node;
     assert!(node.wait_applied(Revision(revision), LONG).await);

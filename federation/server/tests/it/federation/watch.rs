@@ -13,21 +13,42 @@ use crate::streams::{Publisher, Watcher};
 async fn exports_reach_watchers_in_their_scope_at_every_server() {
     let federation = Federation::start().await;
     let follower = federation.follower().await;
-    let mut east = Publisher::open(federation.agent(follower, "east")).await.unwrap();
+    let mut east = Publisher::open(federation.agent(follower, "east"))
+        .await
+        .unwrap();
     let mut watchers = Vec::new();
     for server in 0..3 {
         for cluster in ["east", "west", "south"] {
             let agent = federation.agent(server, cluster);
-            watchers.push((cluster, Watcher::open(agent, FederationView::default()).await.unwrap()));
+            watchers.push((
+                cluster,
+                Watcher::open(agent, FederationView::default())
+                    .await
+                    .unwrap(),
+            ));
         }
     }
     east.commit(Request::Hello(hello("east", '1'))).await;
     east.commit(Request::Put(export("open", 1, &[]))).await;
-    let revision = east.commit(Request::Put(export("scoped", 1, &["west".parse().unwrap()]))).await;
+    let revision = east
+        .commit(Request::Put(export(
+            "scoped",
+            1,
+            &["west".parse().unwrap()],
+        )))
+        .await;
     for (cluster, watcher) in &mut watchers {
         watcher.wait_for_revision(revision).await;
-        let expected: &[&str] = if *cluster == "south" { &["open"] } else { &["open", "scoped"] };
-        assert_eq!(watcher.exports().keys().collect::<Vec<_>>(), expected, "{cluster}");
+        let expected: &[&str] = if *cluster == "south" {
+            &["open"]
+        } else {
+            &["open", "scoped"]
+        };
+        assert_eq!(
+            watcher.exports().keys().collect::<Vec<_>>(),
+            expected,
+            "{cluster}"
+        );
         // Only visible services have a VIP.
         assert_eq!(watcher.view.vips.len(), expected.len(), "{cluster}");
         let first = watcher.view.vips.values().next().unwrap().v4.to_string();
@@ -35,12 +56,25 @@ async fn exports_reach_watchers_in_their_scope_at_every_server() {
         assert_eq!((watcher.snapshots, watcher.view.clusters.len()), (1, 1));
     }
     // After the scope is narrowed, west sees a removal.
-    let revision = east.commit(Request::Put(export("scoped", 2, &["east".parse().unwrap()]))).await;
+    let revision = east
+        .commit(Request::Put(export(
+            "scoped",
+            2,
+            &["east".parse().unwrap()],
+        )))
+        .await;
     for (cluster, watcher) in &mut watchers {
         watcher.wait_for_revision(revision).await;
-        assert_eq!(watcher.exports().contains_key("scoped"), *cluster == "east", "{cluster}");
+        assert_eq!(
+            watcher.exports().contains_key("scoped"),
+            *cluster == "east",
+            "{cluster}"
+        );
     }
-    let remove = wire::RemoveExport { service: Some(service("open")), generation: 1 };
+    let remove = wire::RemoveExport {
+        service: Some(service("open")),
+        generation: 1,
+    };
     let revision = east.commit(Request::Remove(remove)).await;
     for (cluster, watcher) in &mut watchers {
         watcher.wait_for_revision(revision).await;
@@ -55,18 +89,25 @@ async fn watch_resumes_at_another_server_without_snapshot() {
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
     east.commit(Request::Hello(hello("east", '1'))).await;
     let revision = east.commit(Request::Put(export("a", 1, &[]))).await;
-    let mut first = Watcher::open(federation.agent(1, "west"), FederationView::default()).await.unwrap();
+    let mut first = Watcher::open(federation.agent(1, "west"), FederationView::default())
+        .await
+        .unwrap();
     first.wait_for_revision(revision).await;
     let kept = first.view.clone();
     drop(first);
 
     let revision = east.commit(Request::Put(export("b", 1, &[]))).await;
-    let mut second = Watcher::open(federation.agent(2, "west"), kept.clone()).await.unwrap();
+    let mut second = Watcher::open(federation.agent(2, "west"), kept.clone())
+        .await
+        .unwrap();
     second.wait_for_revision(revision).await;
     assert_eq!(second.snapshots, 0);
     assert_eq!(second.exports().keys().collect::<Vec<_>>(), ["a", "b"]);
     assert!(
-        second.received_keys.iter().all(|key| !format!("{key:?}").contains("\"a\"")),
+        second
+            .received_keys
+            .iter()
+            .all(|key| !format!("{key:?}").contains("\"a\"")),
         "{:?}",
         second.received_keys
     );
@@ -80,7 +121,9 @@ async fn watcher_never_goes_back_in_time() {
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
     east.commit(Request::Hello(hello("east", '1'))).await;
     let revision = east.commit(Request::Put(export("a", 1, &[]))).await;
-    let mut first = Watcher::open(federation.agent(1, "west"), FederationView::default()).await.unwrap();
+    let mut first = Watcher::open(federation.agent(1, "west"), FederationView::default())
+        .await
+        .unwrap();
     first.wait_for_revision(revision).await;
     let kept = first.view.clone();
     assert!(kept.incarnation > Incarnation(0));
@@ -89,15 +132,30 @@ async fn watcher_never_goes_back_in_time() {
     let later = Incarnation(kept.incarnation.0 + 1);
     // Ahead of this server, in the same or a later incarnation: the server waits, and then refuses.
     for (incarnation, revision) in [(kept.incarnation, Revision(u64::MAX)), (later, Revision(1))] {
-        let ahead = FederationView { incarnation, revision, ..kept.clone() };
-        let mut watcher = Watcher::open(federation.agent(2, "west"), ahead).await.unwrap();
+        let ahead = FederationView {
+            incarnation,
+            revision,
+            ..kept.clone()
+        };
+        let mut watcher = Watcher::open(federation.agent(2, "west"), ahead)
+            .await
+            .unwrap();
         let behind = watcher.next_progress().await.unwrap_err();
-        assert_eq!((behind.code(), reason(&behind)), (Code::Unavailable, "behind"));
+        assert_eq!(
+            (behind.code(), reason(&behind)),
+            (Code::Unavailable, "behind")
+        );
     }
     // Of an earlier incarnation: a new snapshot, whatever the revision.
     for revision in [Revision(1), Revision(u64::MAX)] {
-        let outdated = FederationView { incarnation: earlier, revision, ..FederationView::default() };
-        let mut watcher = Watcher::open(federation.agent(2, "west"), outdated).await.unwrap();
+        let outdated = FederationView {
+            incarnation: earlier,
+            revision,
+            ..FederationView::default()
+        };
+        let mut watcher = Watcher::open(federation.agent(2, "west"), outdated)
+            .await
+            .unwrap();
         watcher.next_progress().await.unwrap();
         assert_eq!((watcher.snapshots, watcher.exports().len()), (1, 1));
         assert_eq!(watcher.view.incarnation, kept.incarnation);

@@ -25,9 +25,24 @@ enum Fault {
 
 /// Each fault with its case, its number of trials, and its target.
 const CASES: [(Fault, &str, u32, Duration); 3] = [
-    (Fault::DrainStep, "dns/drain-step", 10, Duration::from_secs(1)),
-    (Fault::IngressKilled, "dns/ingress-killed", 4, Duration::from_secs(1)),
-    (Fault::ClusterKilled, "dns/cluster-killed", 2, Duration::from_secs(15)),
+    (
+        Fault::DrainStep,
+        "dns/drain-step",
+        10,
+        Duration::from_secs(1),
+    ),
+    (
+        Fault::IngressKilled,
+        "dns/ingress-killed",
+        4,
+        Duration::from_secs(1),
+    ),
+    (
+        Fault::ClusterKilled,
+        "dns/cluster-killed",
+        2,
+        Duration::from_secs(15),
+    ),
 ];
 
 pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
@@ -38,7 +53,9 @@ pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
     for (fault, case, trials, target) in CASES {
         let mut times = Samples::default();
         for trial in 1..=trials {
-            ingress.wait_answers(&[("east", "west"), ("west", "west")]).await?;
+            ingress
+                .wait_answers(&[("east", "west"), ("west", "west")])
+                .await?;
             let start = Instant::now();
             fault.inject(lab).await?;
             let mut expected = vec![("east", "east")];
@@ -71,7 +88,8 @@ impl Fault {
             Self::IngressKilled => lab.start("west-ingress").await.map(drop),
             Self::ClusterKilled => {
                 restore_cluster(lab, "west").await?;
-                lab.wait_ready("west-agent", lab.cluster("west")?.agent_http).await?;
+                lab.wait_ready("west-agent", lab.cluster("west")?.agent_http)
+                    .await?;
                 tokio::time::sleep(SETTLE_TIME).await;
                 Ok(())
             }
@@ -81,7 +99,11 @@ impl Fault {
 
 /// Uses the API, because the shortest drain of the CLI has several steps.
 async fn set_traffic(lab: &Lab, percent: u32) -> anyhow::Result<()> {
-    let request = DrainRequest { cluster: "west".to_owned(), percent, ..DrainRequest::default() };
+    let request = DrainRequest {
+        cluster: "west".to_owned(),
+        percent,
+        ..DrainRequest::default()
+    };
     lab.operator()?.drain(&request).await?;
     Ok(())
 }

@@ -14,7 +14,8 @@ use crate::bench_result::BenchResult;
 use crate::samples::Samples;
 
 /// The clients and their requests per second.
-const CLIENTS: [(&str, Proxy, u32); 2] = [("east", Proxy::Gateway, 150), ("south", Proxy::Envoy, 40)];
+const CLIENTS: [(&str, Proxy, u32); 2] =
+    [("east", Proxy::Gateway, 150), ("south", Proxy::Envoy, 40)];
 /// Without a capacity, the servers predict from the calls of the last minute.
 const HISTORY: Duration = Duration::from_secs(65);
 const MEASURED: Duration = Duration::from_secs(15);
@@ -63,8 +64,8 @@ pub(super) async fn measure_prediction(lab: &Lab) -> anyhow::Result<Vec<BenchRes
     for cluster in ["west", "south"] {
         let load = simulation.load.iter().find(|load| load.cluster == cluster);
         let predicted = load.and_then(|load| load.calls_per_second_after);
-        let predicted =
-            predicted.with_context(|| format!("no load is predicted for {cluster}: {simulation:?}"))?;
+        let predicted = predicted
+            .with_context(|| format!("no load is predicted for {cluster}: {simulation:?}"))?;
         let measured = count_answered_by(&records, Some(cluster)) / MEASURED.as_secs_f64();
         let result = |metric, unit, value| {
             BenchResult::lower_is_better(
@@ -91,8 +92,14 @@ pub(super) async fn measure_abort(lab: &Lab) -> anyhow::Result<Vec<BenchResult>>
         // A new service has no earlier errors and no ejected endpoints.
         let service = format!("shop-{trial}");
         Deployment::new(lab, "east", &service)?.add_pod().await?;
-        Deployment::new(lab, "west", &service)?.with_failures(50).add_pod().await?;
-        let load = Proxy::Envoy.client(lab, "east", &service).await?.start_load(100)?;
+        Deployment::new(lab, "west", &service)?
+            .with_failures(50)
+            .add_pod()
+            .await?;
+        let load = Proxy::Envoy
+            .client(lab, "east", &service)
+            .await?
+            .start_load(100)?;
         sleep(BASELINE).await;
         let start = Instant::now();
         let line = format!("drain east --service demo/{service} --over 20s --abort-on-errors 1%");
@@ -103,7 +110,10 @@ pub(super) async fn measure_abort(lab: &Lab) -> anyhow::Result<Vec<BenchResult>>
             "the drain was not aborted: {stderr}"
         );
         let errors = count_answered_by(&load.stop().await, None);
-        eprintln!("abort {trial}/{ABORT_TRIALS}: after {} ms and {errors} errors", time.as_millis());
+        eprintln!(
+            "abort {trial}/{ABORT_TRIALS}: after {} ms and {errors} errors",
+            time.as_millis()
+        );
         times.add(time);
     }
     Ok(time_results("drain/abort", &times, ABORT_TARGET).into())

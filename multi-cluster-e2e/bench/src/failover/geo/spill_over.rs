@@ -61,7 +61,14 @@ struct Outcome {
 
 pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
     let run = |name: &str, routing, rate, skipped_seconds, measured_seconds| {
-        Run { name: name.to_owned(), routing, rate, skipped_seconds, measured_seconds }.measure(lab)
+        Run {
+            name: name.to_owned(),
+            routing,
+            rate,
+            skipped_seconds,
+            measured_seconds,
+        }
+        .measure(lab)
     };
     let low = run("load-78", Routing::SpillOver, LOW_RATE, 0, 15).await?;
     let spill = run("spill-150", Routing::SpillOver, HIGH_RATE, 10, 15).await?;
@@ -71,7 +78,10 @@ pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
     for percent in STATIC_WEIGHTS {
         let name = format!("weights-{percent}-{}", 100 - percent);
         let outcomes = run(&name, Routing::Weights(percent), HIGH_RATE, 10, 6).await?;
-        weighted.iter_mut().zip(outcomes).for_each(|(all, outcome)| all.push(outcome));
+        weighted
+            .iter_mut()
+            .zip(outcomes)
+            .for_each(|(all, outcome)| all.push(outcome));
     }
     let mut results = Vec::new();
     for (((low, spill), local), weighted) in low.iter().zip(&spill).zip(&local).zip(&weighted) {
@@ -94,7 +104,11 @@ pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
 
 /// The outcome with the fewest errors, and among these with the lowest p99.
 fn best(outcomes: &[Outcome]) -> Option<&Outcome> {
-    outcomes.iter().min_by(|a, b| a.errors.total_cmp(&b.errors).then(a.p99_ms.total_cmp(&b.p99_ms)))
+    outcomes.iter().min_by(|a, b| {
+        a.errors
+            .total_cmp(&b.errors)
+            .then(a.p99_ms.total_cmp(&b.p99_ms))
+    })
 }
 
 impl Run {
@@ -108,16 +122,27 @@ impl Run {
         }
         sleep(IDLE).await;
         let start = Instant::now() + Duration::from_secs(self.skipped_seconds);
-        let loads =
-            clients.iter().map(|client| client.start_load(self.rate)).collect::<Result<Vec<_>, _>>()?;
-        sleep(Duration::from_secs(self.skipped_seconds + self.measured_seconds)).await;
+        let loads = clients
+            .iter()
+            .map(|client| client.start_load(self.rate))
+            .collect::<Result<Vec<_>, _>>()?;
+        sleep(Duration::from_secs(
+            self.skipped_seconds + self.measured_seconds,
+        ))
+        .await;
         let mut outcomes = Vec::new();
-        for (proxy, records) in
-            Proxy::ALL.into_iter().zip(join_all(loads.into_iter().map(RequestJournal::stop)).await)
+        for (proxy, records) in Proxy::ALL
+            .into_iter()
+            .zip(join_all(loads.into_iter().map(RequestJournal::stop)).await)
         {
-            let last_error = records.iter().filter(|it| it.failures > 0).map(|it| it.started).max();
+            let last_error = records
+                .iter()
+                .filter(|it| it.failures > 0)
+                .map(|it| it.started)
+                .max();
             let first = records.iter().map(|record| record.started).min();
-            let outcome = Outcome::new(format!("{proxy}/{}", self.name), &due_since(records, start));
+            let outcome =
+                Outcome::new(format!("{proxy}/{}", self.name), &due_since(records, start));
             eprintln!(
                 "{outcome:?}, last error after {:?}",
                 last_error.zip(first).map(|(last, first)| last - first)
@@ -136,7 +161,8 @@ impl Run {
             )?;
         }
         for cluster in ["east", "west"] {
-            let mut deployment = Deployment::new(lab, cluster, service)?.with_workers(WORKERS, SERVICE_TIME);
+            let mut deployment =
+                Deployment::new(lab, cluster, service)?.with_workers(WORKERS, SERVICE_TIME);
             if matches!(self.routing, Routing::SpillOver) {
                 deployment = deployment.with_capacity(CAPACITY);
             }
@@ -149,8 +175,12 @@ impl Run {
 impl Outcome {
     fn new(case: String, records: &[RequestRecord]) -> Self {
         let times = |is_counted: fn(&str) -> bool| -> Samples {
-            let counted = records.iter().filter(|it| it.answered_by.as_deref().is_some_and(is_counted));
-            counted.map(|record| record.ended - record.started).collect()
+            let counted = records
+                .iter()
+                .filter(|it| it.answered_by.as_deref().is_some_and(is_counted));
+            counted
+                .map(|record| record.ended - record.started)
+                .collect()
         };
         Self {
             case,
@@ -163,8 +193,12 @@ impl Outcome {
     }
 
     fn results(&self) -> [BenchResult; 3] {
-        [("errors", "calls", self.errors), ("p99", "ms", self.p99_ms), ("remote", "%", self.remote_percent)]
-            .map(|(metric, unit, value)| self.result(metric, unit, value))
+        [
+            ("errors", "calls", self.errors),
+            ("p99", "ms", self.p99_ms),
+            ("remote", "%", self.remote_percent),
+        ]
+        .map(|(metric, unit, value)| self.result(metric, unit, value))
     }
 
     fn result(&self, metric: &'static str, unit: &'static str, value: f64) -> BenchResult {
@@ -187,9 +221,18 @@ mod tests {
             last_error: None,
             answered_by: cluster.map(str::to_owned),
         };
-        let failing = Outcome::new("failing".to_owned(), &[record(1, None), record(50, Some("east"))]);
-        let slow = Outcome::new("slow".to_owned(), &[record(50, Some("east")), record(130, Some("west"))]);
-        assert_eq!(failing.results().map(|result| result.ours), [1.0, 50.0, 0.0]);
+        let failing = Outcome::new(
+            "failing".to_owned(),
+            &[record(1, None), record(50, Some("east"))],
+        );
+        let slow = Outcome::new(
+            "slow".to_owned(),
+            &[record(50, Some("east")), record(130, Some("west"))],
+        );
+        assert_eq!(
+            failing.results().map(|result| result.ours),
+            [1.0, 50.0, 0.0]
+        );
         assert_eq!(slow.results().map(|result| result.ours), [0.0, 130.0, 50.0]);
         assert_eq!(best(&[failing, slow.clone()]), Some(&slow));
     }

@@ -2,13 +2,17 @@ use super::*;
 use crate::event::Event;
 use crate::history::History;
 use crate::testing::{
-    ack, ack_somewhere, connect, correct_history, progress, put, put_for, refused, remove, removed, saw,
+    ack, ack_somewhere, connect, correct_history, progress, put, put_for, refused, remove, removed,
+    saw,
 };
 
 fn violations_of(events: Vec<Event>) -> Vec<String> {
     let history = History { events };
     let (writes, observations) = (Writes::of(&history).0, Observations::of(&history).0);
-    violations(&writes, &observations).iter().map(ToString::to_string).collect()
+    violations(&writes, &observations)
+        .iter()
+        .map(ToString::to_string)
+        .collect()
 }
 
 fn east(mut events: Vec<Event>) -> Vec<String> {
@@ -29,15 +33,30 @@ fn missing_acknowledged_write_is_a_violation() {
             "write 1 of demo/a of west, acknowledged at revision 5, is missing: watcher east saw {saw} at revision {revision} of server 1"
         )
     };
-    assert_eq!(east(vec![put(1, "a"), ack(1, 5), progress("east", 5)]), [lost("nothing", 5)]);
-    assert_eq!(east(vec![put(1, "a"), ack(1, 5), progress("east", 9)]), [lost("nothing", 9)]);
-    assert!(east(vec![put(1, "a"), ack(1, 5), progress("east", 4)]).is_empty(), "revision before the write");
+    assert_eq!(
+        east(vec![put(1, "a"), ack(1, 5), progress("east", 5)]),
+        [lost("nothing", 5)]
+    );
+    assert_eq!(
+        east(vec![put(1, "a"), ack(1, 5), progress("east", 9)]),
+        [lost("nothing", 9)]
+    );
+    assert!(
+        east(vec![put(1, "a"), ack(1, 5), progress("east", 4)]).is_empty(),
+        "revision before the write"
+    );
 }
 
 #[test]
 fn overwritten_write_is_a_violation() {
-    let events =
-        vec![put(1, "a"), ack(1, 5), put(2, "a"), ack(2, 8), saw("east", 1, "a"), progress("east", 8)];
+    let events = vec![
+        put(1, "a"),
+        ack(1, 5),
+        put(2, "a"),
+        ack(2, 8),
+        saw("east", 1, "a"),
+        progress("east", 8),
+    ];
     assert_eq!(
         east(events),
         [
@@ -75,10 +94,29 @@ fn unanswered_write_cannot_be_undone() {
 
 #[test]
 fn acknowledged_removal_cannot_be_undone() {
-    let begin = || vec![put(1, "a"), ack(1, 5), remove(2, "a"), ack_somewhere(2), put(3, "b"), ack(3, 9)];
+    let begin = || {
+        vec![
+            put(1, "a"),
+            ack(1, 5),
+            remove(2, "a"),
+            ack_somewhere(2),
+            put(3, "b"),
+            ack(3, 9),
+        ]
+    };
     assert!(east([begin(), vec![saw("east", 1, "a"), progress("east", 8)]].concat()).is_empty());
     assert_eq!(
-        east([begin(), vec![saw("east", 1, "a"), saw("east", 3, "b"), progress("east", 9)]].concat()),
+        east(
+            [
+                begin(),
+                vec![
+                    saw("east", 1, "a"),
+                    saw("east", 3, "b"),
+                    progress("east", 9)
+                ]
+            ]
+            .concat()
+        ),
         [
             "write 2 of demo/a of west, acknowledged at revision 9, is missing: watcher east saw write 1 at revision 9 of server 1"
         ]
@@ -121,11 +159,22 @@ fn export_outside_of_the_scope_looks_empty() {
 #[test]
 fn refused_write_must_not_happen() {
     assert_eq!(
-        east(vec![put(1, "a"), refused(1), saw("east", 1, "a"), progress("east", 8)]),
+        east(vec![
+            put(1, "a"),
+            refused(1),
+            saw("east", 1, "a"),
+            progress("east", 8)
+        ]),
         ["write 1 of demo/a of west was refused, and watcher east saw it at revision 8"]
     );
     assert_eq!(
-        east(vec![put(1, "a"), ack(1, 5), remove(2, "a"), refused(2), progress("east", 8)]),
+        east(vec![
+            put(1, "a"),
+            ack(1, 5),
+            remove(2, "a"),
+            refused(2),
+            progress("east", 8)
+        ]),
         [
             "write 1 of demo/a of west, acknowledged at revision 5, is missing: watcher east saw nothing at revision 8 of server 1"
         ]
@@ -134,7 +183,13 @@ fn refused_write_must_not_happen() {
 
 #[test]
 fn write_cannot_have_an_earlier_revision() {
-    let events = vec![put(1, "b"), ack(1, 9), put(2, "a"), saw("east", 2, "a"), progress("east", 9)];
+    let events = vec![
+        put(1, "b"),
+        ack(1, 9),
+        put(2, "a"),
+        saw("east", 2, "a"),
+        progress("east", 9),
+    ];
     assert!(east(events).contains(
         &"write 2 of demo/a of west was proposed when revision 9 had been acknowledged, and watcher east saw it at revision 9"
             .to_owned()

@@ -31,7 +31,10 @@ pub(super) struct Run {
 }
 
 fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
-    object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+    object
+        .pointer(pointer)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
 }
 
 fn identify(object: &Value) -> (Kind, &str, &str) {
@@ -46,12 +49,18 @@ fn identify(object: &Value) -> (Kind, &str, &str) {
 }
 
 fn has_policy(objects: &[Value]) -> bool {
-    objects.iter().any(|object| text(object, "/kind") == "ValidatingAdmissionPolicy")
+    objects
+        .iter()
+        .any(|object| text(object, "/kind") == "ValidatingAdmissionPolicy")
 }
 
 impl Cluster {
     pub(super) async fn start() -> anyhow::Result<Self> {
-        let api = ApiServer::start(Options { audit: true, ..Options::default() }).await?;
+        let api = ApiServer::start(Options {
+            audit: true,
+            ..Options::default()
+        })
+        .await?;
         Ok(Self {
             objects: api.objects().await?,
             api,
@@ -71,7 +80,9 @@ impl Cluster {
                 self.objects.create_namespace(name).await?;
             } else {
                 self.objects.delete(kind, namespace, name).await?;
-                self.objects.wait_deleted(kind, (namespace, name), TIMEOUT).await?;
+                self.objects
+                    .wait_deleted(kind, (namespace, name), TIMEOUT)
+                    .await?;
             }
         }
         if has_policy(&previous) {
@@ -79,15 +90,23 @@ impl Cluster {
         }
         for name in names {
             let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("platforms/{name}.yaml"));
-            self.loaded.extend(serde_saphyr::from_multiple::<Value>(&std::fs::read_to_string(file)?)?);
+            self.loaded.extend(serde_saphyr::from_multiple::<Value>(
+                &std::fs::read_to_string(file)?,
+            )?);
         }
         for object in &self.loaded {
             // The kind of a new CRD takes a moment.
-            let apply = || async { Ok(Condition::from_result(self.objects.apply(object.clone()).await)) };
+            let apply = || async {
+                Ok(Condition::from_result(
+                    self.objects.apply(object.clone()).await,
+                ))
+            };
             wait_until("the object to be accepted", TIMEOUT, apply).await?;
             if let Some(status) = object.get("status") {
                 let (kind, namespace, name) = identify(object);
-                self.objects.set_status(kind, namespace, name, status).await?;
+                self.objects
+                    .set_status(kind, namespace, name, status)
+                    .await?;
             }
         }
         if has_policy(&self.loaded) {
@@ -103,9 +122,10 @@ impl Cluster {
         let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["*"], "resources": ["podtemplates"]});
         let policy = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false", "message": message}]});
         let binding = json!({"policyName": "marker", "validationActions": ["Deny"]});
-        for (kind, spec) in
-            [("ValidatingAdmissionPolicy", policy), ("ValidatingAdmissionPolicyBinding", binding)]
-        {
+        for (kind, spec) in [
+            ("ValidatingAdmissionPolicy", policy),
+            ("ValidatingAdmissionPolicyBinding", binding),
+        ] {
             let api_version = "admissionregistration.k8s.io/v1";
             self.objects.apply(json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": "marker"}, "spec": spec})).await?;
         }
@@ -115,9 +135,15 @@ impl Cluster {
         });
         let poll = || async {
             let result = format!("{:?}", self.objects.apply(template.clone()).await);
-            Ok(if result.contains(&message) { Condition::Met(()) } else { Condition::NotMet(result) })
+            Ok(if result.contains(&message) {
+                Condition::Met(())
+            } else {
+                Condition::NotMet(result)
+            })
         };
-        wait_until("the admission policies to apply", TIMEOUT, poll).await.map(drop)
+        wait_until("the admission policies to apply", TIMEOUT, poll)
+            .await
+            .map(drop)
     }
 
     /// Runs `isthmus install --dry-run` without a terminal, and with these arguments, separated by spaces.
@@ -125,17 +151,24 @@ impl Cluster {
         let mut isthmus = Command::new(Binaries::locate()?.program("isthmus")?);
         let tools = cache::path("ISTHMUS_KUBERNETES", "kubernetes");
         let helm = cache::path("ISTHMUS_HELM", "kubernetes/helm");
-        isthmus
-            .env_clear()
-            .env("PATH", std::env::join_paths([helm.parent().context("no directory")?, &tools])?);
+        isthmus.env_clear().env(
+            "PATH",
+            std::env::join_paths([helm.parent().context("no directory")?, &tools])?,
+        );
         // Garbage collection is a large part of the CPU time of kubectl and helm.
         isthmus
             .env("HOME", self.home.path())
             .env("KUBECONFIG", self.api.kubeconfig(ADMIN)?)
             .env("GOGC", "400");
         // The CRDs are the same on each platform, and slow to render.
-        let groups =
-            ["isthmus", "multicluster", "about", "istioNetworking", "istioSecurity", "istioTelemetry"];
+        let groups = [
+            "isthmus",
+            "multicluster",
+            "about",
+            "istioNetworking",
+            "istioSecurity",
+            "istioTelemetry",
+        ];
         let without_crds = groups.map(|group| format!("--set=crds.{group}=false"));
         let output = isthmus
             .args(["install", "--dry-run"])

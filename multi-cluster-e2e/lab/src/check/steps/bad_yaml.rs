@@ -13,28 +13,46 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     let lab = &context.lab;
     let manifest = lab.sample_manifest(WEST, "echo")?;
     let file_name = manifest.file_name();
-    let invalid = manifest.to_yaml().replacen(&format!("port: {SERVICE_PORT}"), "port: eighty", 1);
-    let line =
-        invalid.lines().position(|line| line.contains("eighty")).context("the manifest has no port")? + 1;
+    let invalid = manifest
+        .to_yaml()
+        .replacen(&format!("port: {SERVICE_PORT}"), "port: eighty", 1);
+    let line = invalid
+        .lines()
+        .position(|line| line.contains("eighty"))
+        .context("the manifest has no port")?
+        + 1;
     let started = Instant::now();
     lab.save_manifest_text(WEST, &file_name, &invalid)?;
 
     let agent = lab.cluster(WEST)?.agent_http;
     let poll = || async {
         let status = lab.observer().status(agent).await?;
-        let problems =
-            status.pointer("/source/problems").and_then(Value::as_array).cloned().unwrap_or_default();
-        let error =
-            problems.into_iter().find(|problem| problem.get("severity") != Some(&Value::from("warning")));
+        let problems = status
+            .pointer("/source/problems")
+            .and_then(Value::as_array)
+            .cloned()
+            .unwrap_or_default();
+        let error = problems
+            .into_iter()
+            .find(|problem| problem.get("severity") != Some(&Value::from("warning")));
         Ok(error.map_or_else(|| Condition::NotMet("no error".to_owned()), Condition::Met))
     };
     let what = format!("the agent of {WEST} to report the invalid port");
     let (problem, _) = wait_until(&what, CHANGE_TIMEOUT, poll).await?;
     let reported_after = started.elapsed();
-    let text = |key: &str| problem.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let text = |key: &str| {
+        problem
+            .get(key)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned()
+    };
     let (file, field, message) = (text("file"), text("field"), text("message"));
     let reported_line = problem.get("line").and_then(Value::as_u64);
-    ensure!(file.ends_with(&file_name), "the error is in {file_name}, but the agent reports it in {file}");
+    ensure!(
+        file.ends_with(&file_name),
+        "the error is in {file_name}, but the agent reports it in {file}"
+    );
     ensure!(
         reported_line == Some(line as u64),
         "the error is in line {line}, but the agent reports line {reported_line:?}: {message}"
@@ -44,8 +62,14 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
         "the error is in spec.ports[0].port, but the agent reports the field {field:?}: {message}"
     );
 
-    let cluster = context.answered_by("echo").await.context("the last valid manifest is no longer served")?;
-    ensure!(cluster == WEST, "echo was answered by {cluster} instead of {WEST}");
+    let cluster = context
+        .answered_by("echo")
+        .await
+        .context("the last valid manifest is no longer served")?;
+    ensure!(
+        cluster == WEST,
+        "echo was answered by {cluster} instead of {WEST}"
+    );
     lab.save_manifest(WEST, &manifest)?;
     let poll = || async {
         let status = lab.observer().status(agent).await?;
@@ -56,7 +80,12 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
             Condition::NotMet(format!("source.ok is {ok:?}"))
         })
     };
-    wait_until(&format!("the agent of {WEST} to accept the corrected file"), CHANGE_TIMEOUT, poll).await?;
+    wait_until(
+        &format!("the agent of {WEST} to accept the corrected file"),
+        CHANGE_TIMEOUT,
+        poll,
+    )
+    .await?;
     Ok(format!(
         "an invalid port in {file_name} was reported after {} ms: \"{file_name}:{line}: {field}: {message}\"; echo still \
          answered {EAST}, and the agent accepted the corrected file",

@@ -15,7 +15,8 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
 
     let a = lab.dig(EAST, &echo, "A").await?;
     let addresses = a.addresses();
-    let is_vip = |ip: &IpAddr| matches!(ip, IpAddr::V4(v4) if v4.octets().starts_with(&[127, east.octet]));
+    let is_vip =
+        |ip: &IpAddr| matches!(ip, IpAddr::V4(v4) if v4.octets().starts_with(&[127, east.octet]));
     ensure!(
         addresses.len() == 1 && addresses.iter().all(is_vip),
         "A {echo}: expected one address in {}, got {}",
@@ -32,21 +33,37 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     let srv = lab.dig(EAST, &format!("_http._tcp.{echo}"), "SRV").await?;
     let target = format!(" {SERVICE_PORT} {echo}.");
     ensure!(
-        srv.records.iter().any(|r| r.kind == "SRV" && r.data.ends_with(&target)),
+        srv.records
+            .iter()
+            .any(|r| r.kind == "SRV" && r.data.ends_with(&target)),
         "SRV _http._tcp.{echo}: expected port {SERVICE_PORT} of {echo}, got {}",
         srv.brief()
     );
 
     let peers = lab.dig(EAST, &host("peers"), "A").await?;
     let mut found = peers.addresses();
-    let mut pods: Vec<IpAddr> =
-        lab.topology().clusters.iter().flat_map(|c| c.backends_of("peers")).map(|b| b.address.ip()).collect();
+    let mut pods: Vec<IpAddr> = lab
+        .topology()
+        .clusters
+        .iter()
+        .flat_map(|c| c.backends_of("peers"))
+        .map(|b| b.address.ip())
+        .collect();
     found.sort();
     pods.sort();
-    ensure!(found == pods, "A {}: expected the pods {pods:?}, got {found:?}", host("peers"));
+    ensure!(
+        found == pods,
+        "A {}: expected the pods {pods:?}, got {found:?}",
+        host("peers")
+    );
 
     let unknown = lab.dig(EAST, &host("nosuch"), "A").await?;
-    ensure!(unknown.is_nxdomain(), "A {}: expected NXDOMAIN, got {}", host("nosuch"), unknown.brief());
+    ensure!(
+        unknown.is_nxdomain(),
+        "A {}: expected NXDOMAIN, got {}",
+        host("nosuch"),
+        unknown.brief()
+    );
     Ok(format!(
         "{echo} resolves to {} in {}.{} ms, with port {SERVICE_PORT} in its SRV record; the headless service peers \
          resolves to its {} pods; an unknown name returns NXDOMAIN",

@@ -17,17 +17,30 @@ const POD: u8 = 99;
 
 pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<String> {
     let lab = &context.lab;
-    let leader = lab.operator()?.status().await?.leader_id.context("the federation has no leader")?;
+    let leader = lab
+        .operator()?
+        .status()
+        .await?
+        .leader_id
+        .context("the federation has no leader")?;
     let servers = &lab.topology().servers;
-    let leader = servers.iter().find(|s| s.id == leader).context("the leader is not a server of this lab")?;
+    let leader = servers
+        .iter()
+        .find(|s| s.id == leader)
+        .context("the leader is not a server of this lab")?;
 
     let west = lab.cluster(WEST)?;
-    let address = Ports::new(PortChoice::Random).pick(LabCluster::pod_address(west.octet, POD), 0)?;
+    let address =
+        Ports::new(PortChoice::Random).pick(LabCluster::pod_address(west.octet, POD), 0)?;
     start_backend(lab, "west-late-1", west, SERVICE, "late-1", address)?;
 
     lab.stop(&leader.name(), true).await?;
     let started = Instant::now();
-    let pod = PodEntry { name: "late-1".to_owned(), address, ready: true };
+    let pod = PodEntry {
+        name: "late-1".to_owned(),
+        address,
+        ready: true,
+    };
     let manifest = ServiceManifest::exported(west, SERVICE, pod);
     lab.save_manifest(WEST, &manifest)?;
     context.wait_callable(SERVICE, ELECTION_TIMEOUT).await?;

@@ -20,11 +20,17 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     }
     let ready = context.lab.sample_manifest(EAST, "whoami")?;
     let started = Instant::now();
-    context.lab.save_manifest(EAST, &ready.clone().not_ready())?;
-    let (during_failover, failover) = context.wait_until_answered_by("whoami", WEST, started).await?;
+    context
+        .lab
+        .save_manifest(EAST, &ready.clone().not_ready())?;
+    let (during_failover, failover) = context
+        .wait_until_answered_by("whoami", WEST, started)
+        .await?;
     let started = Instant::now();
     context.lab.save_manifest(EAST, &ready)?;
-    let (during_return, back) = context.wait_until_answered_by("whoami", EAST, started).await?;
+    let (during_return, back) = context
+        .wait_until_answered_by("whoami", EAST, started)
+        .await?;
     Ok(format!(
         "{REQUESTS} of {REQUESTS} requests stayed in {EAST}; {WEST} took over {} ms after the endpoint in {EAST} became \
          unready, and {EAST} answered again {} ms after it was ready; 0 of {} requests in between failed",

@@ -19,12 +19,17 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
         async move { get_through_envoy(east, &url).await }
     };
     let allowed = || async {
-        Ok(Condition::from_result(get(GUARDED, "/").await.and_then(|response| response.backend())))
+        Ok(Condition::from_result(
+            get(GUARDED, "/")
+                .await
+                .and_then(|response| response.backend()),
+        ))
     };
     wait_until("an allowed request", CHANGE_TIMEOUT, allowed).await?;
-    for (service, path, status, body) in
-        [(GUARDED, "/admin", 403, "RBAC: access denied"), ("whoami", "/fault", 503, "fault filter abort")]
-    {
+    for (service, path, status, body) in [
+        (GUARDED, "/admin", 403, "RBAC: access denied"),
+        ("whoami", "/fault", 503, "fault filter abort"),
+    ] {
         let response = get(service, path).await?;
         ensure!(
             response.status == status && response.body == body,
@@ -40,5 +45,7 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     // A share of 25 %, within five standard deviations.
     let result = format!("{canary} of {REQUESTS} requests reached the canary in {WEST}");
     ensure!((20..=80).contains(&canary), "{result}");
-    Ok(format!("{result}; a fault was injected; the Envoy of {WEST} denied /admin"))
+    Ok(format!(
+        "{result}; a fault was injected; the Envoy of {WEST} denied /admin"
+    ))
 }

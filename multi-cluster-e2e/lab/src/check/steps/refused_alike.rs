@@ -3,7 +3,9 @@
 
 use anyhow::{Context, ensure};
 
-use crate::check::context::{CHANGE_TIMEOUT, CheckContext, EAST, SOUTH, WEST, host, sni, visible_refusal};
+use crate::check::context::{
+    CHANGE_TIMEOUT, CheckContext, EAST, SOUTH, WEST, host, sni, visible_refusal,
+};
 use crate::wait::{Condition, wait_until};
 
 /// A service that does not exist, one that is not exported, and one that is exported only to `south`.
@@ -13,7 +15,11 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     let lab = &context.lab;
     for service in HIDDEN {
         let answer = lab.dig(EAST, &host(service), "A").await?;
-        ensure!(answer.is_nxdomain(), "{service} must not resolve in {EAST}, but does: {}", answer.brief());
+        ensure!(
+            answer.is_nxdomain(),
+            "{service} must not resolve in {EAST}, but does: {}",
+            answer.brief()
+        );
     }
     let allowed = lab.dig(SOUTH, &host("reports"), "A").await?;
     ensure!(
@@ -24,7 +30,10 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
 
     let client = context.east_gateway_client().await?;
     let exported = context.call_west_gateway(&client, "echo").await?;
-    let accepted = exported.answer.as_ref().is_ok_and(|text| text.starts_with("HTTP/1.1 200"));
+    let accepted = exported
+        .answer
+        .as_ref()
+        .is_ok_and(|text| text.starts_with("HTTP/1.1 200"));
     ensure!(
         accepted,
         "the gateway of {WEST} must accept a request for echo, but returned {:?}",
@@ -55,10 +64,23 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     // The gateway counts a refusal when the connection has ended, which the client may notice first.
     let poll = || async {
         let counted = context.refusals_by_west().await? - counted_before;
-        Ok(if counted >= 3.0 { Condition::Met(()) } else { Condition::NotMet(format!("{counted}")) })
+        Ok(if counted >= 3.0 {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(format!("{counted}"))
+        })
     };
-    wait_until(&format!("the gateway of {WEST} to count 3 refusals"), CHANGE_TIMEOUT, poll).await?;
-    let refusal = first.answer.as_ref().err().context("the request was not refused")?;
+    wait_until(
+        &format!("the gateway of {WEST} to count 3 refusals"),
+        CHANGE_TIMEOUT,
+        poll,
+    )
+    .await?;
+    let refusal = first
+        .answer
+        .as_ref()
+        .err()
+        .context("the request was not refused")?;
     Ok(format!(
         "services that do not exist, are not exported, or are exported only to {SOUTH} all return NXDOMAIN in {EAST}, and \
          the gateway of {WEST} refuses them in the same way, with {refusal}"

@@ -42,11 +42,17 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
 }
 
 /// Waits until an agent is connected to a server, or is not. Returns how long that took, in milliseconds.
-async fn wait_connected(context: &CheckContext, cluster: &str, connected: bool) -> anyhow::Result<u128> {
+async fn wait_connected(
+    context: &CheckContext,
+    cluster: &str,
+    connected: bool,
+) -> anyhow::Result<u128> {
     let agent = context.lab.cluster(cluster)?.agent_http;
     let poll = || async {
         let status = context.lab.observer().status(agent).await?;
-        let found = status.pointer("/upstream/connected").and_then(serde_json::Value::as_bool);
+        let found = status
+            .pointer("/upstream/connected")
+            .and_then(serde_json::Value::as_bool);
         let met = found == Some(connected);
         Ok(if met {
             Condition::Met(())
@@ -54,7 +60,14 @@ async fn wait_connected(context: &CheckContext, cluster: &str, connected: bool) 
             Condition::NotMet(format!("upstream.connected is {found:?}"))
         })
     };
-    let change = if connected { "connect to a server" } else { "lose its connection to the servers" };
+    let change = if connected {
+        "connect to a server"
+    } else {
+        "lose its connection to the servers"
+    };
     let what = format!("the agent of {cluster} to {change}");
-    Ok(wait_until(&what, ELECTION_TIMEOUT, poll).await?.1.as_millis())
+    Ok(wait_until(&what, ELECTION_TIMEOUT, poll)
+        .await?
+        .1
+        .as_millis())
 }

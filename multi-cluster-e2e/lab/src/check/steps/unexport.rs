@@ -34,7 +34,10 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
         visible_refusal(&unknown)
     );
     let (refused, _) = wait_until(&what, CHANGE_TIMEOUT, poll).await?;
-    let refusal = refused.answer.err().context("the gateway still accepts requests for echo")?;
+    let refusal = refused
+        .answer
+        .err()
+        .context("the gateway still accepts requests for echo")?;
     let refused_after = started.elapsed().as_millis();
 
     lab.save_manifest(WEST, &exported)?;

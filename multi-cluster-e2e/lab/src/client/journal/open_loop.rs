@@ -33,7 +33,11 @@ impl RequestJournal {
                 }
             }
         });
-        Self { entries, stop, clients }
+        Self {
+            entries,
+            stop,
+            clients,
+        }
     }
 }
 

@@ -31,29 +31,43 @@ const REPLACED: [(&str, &str); 5] = [
 const SKIPPED: [(&str, &str); 9] = [
     ("isthmus install", "the lab has no Kubernetes"),
     ("isthmus join", "the lab has no Kubernetes"),
-    ("isthmus proxy status --context", "the lab has no Kubernetes"),
+    (
+        "isthmus proxy status --context",
+        "the lab has no Kubernetes",
+    ),
     ("isthmus drain 192.0.2.7:15443", "the address is an example"),
     ("isthmus members remove 5", "the lab has three servers"),
-    ("isthmus ca inspect ./east", "the files are those of a later guide"),
+    (
+        "isthmus ca inspect ./east",
+        "the files are those of a later guide",
+    ),
     ("target/debug/isthmus-lab up", "the lab runs already"),
-    ("target/debug/isthmus-lab stop", "other commands need the server"),
+    (
+        "target/debug/isthmus-lab stop",
+        "other commands need the server",
+    ),
     ("target/debug/isthmus-lab down", "the test stops the lab"),
 ];
 
 /// The commands of a page, without comments.
 fn commands(page: &str) -> anyhow::Result<Vec<String>> {
-    let text = std::fs::read_to_string(root().join(page)).with_context(|| format!("cannot read {page}"))?;
-    let blocks = code_blocks(&text).into_iter().filter(|(language, _)| language.is_empty());
+    let text = std::fs::read_to_string(root().join(page))
+        .with_context(|| format!("cannot read {page}"))?;
+    let blocks = code_blocks(&text)
+        .into_iter()
+        .filter(|(language, _)| language.is_empty());
     let mut found = Vec::new();
     for (_, block) in blocks {
         for line in block.replace("\\\n", " ").lines() {
             let line = line.trim();
-            let is_ours = line.starts_with("isthmus ") || line.starts_with("target/debug/isthmus-lab ");
+            let is_ours =
+                line.starts_with("isthmus ") || line.starts_with("target/debug/isthmus-lab ");
             // Hosts in `.example` do not exist.
             let is_runnable = !line.contains(".example") && !line.contains("localhost:7400");
             if is_ours && is_runnable && !SKIPPED.iter().any(|(begin, _)| line.starts_with(begin)) {
-                let replaced =
-                    REPLACED.iter().fold(line.to_owned(), |line, (from, to)| line.replace(from, to));
+                let replaced = REPLACED
+                    .iter()
+                    .fold(line.to_owned(), |line, (from, to)| line.replace(from, to));
                 found.push(replaced);
             }
         }
@@ -70,11 +84,17 @@ struct Checkout {
 impl Checkout {
     fn new() -> anyhow::Result<Self> {
         let isthmus = Binaries::locate()?.program("isthmus")?;
-        let programs = isthmus.parent().context("the program has no directory")?.to_owned();
+        let programs = isthmus
+            .parent()
+            .context("the program has no directory")?
+            .to_owned();
         let directory = tempfile::tempdir()?;
         std::fs::create_dir(directory.path().join("target"))?;
         symlink(&programs, directory.path().join("target/debug"))?;
-        Ok(Self { directory, programs })
+        Ok(Self {
+            directory,
+            programs,
+        })
     }
 
     /// Runs a command of a page. `servers` are those of the lab.
@@ -82,7 +102,10 @@ impl Checkout {
         let running = Command::new("sh")
             .args(["-c", command])
             .current_dir(self.directory.path())
-            .env("PATH", format!("{}:{}", self.programs.display(), std::env::var("PATH")?))
+            .env(
+                "PATH",
+                format!("{}:{}", self.programs.display(), std::env::var("PATH")?),
+            )
             .env("ISTHMUS_SERVERS", servers)
             .env("ISTHMUS_IDENTITY", Layout::admin_of(Path::new(".lab")))
             .stdin(Stdio::null())
@@ -113,7 +136,12 @@ impl Checkout {
 
     async fn run_commands(&self, state: &str, pages: &[String]) -> anyhow::Result<usize> {
         let state: LabState = serde_json::from_str(state)?;
-        let servers: Vec<String> = state.topology.api_addresses().iter().map(ToString::to_string).collect();
+        let servers: Vec<String> = state
+            .topology
+            .api_addresses()
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         // Several pages print the same commands.
         let mut done = BTreeSet::new();
         for page in pages {
@@ -122,7 +150,9 @@ impl Checkout {
                     continue;
                 }
                 let began = Instant::now();
-                self.run(&command, &servers.join(",")).await.with_context(|| page.clone())?;
+                self.run(&command, &servers.join(","))
+                    .await
+                    .with_context(|| page.clone())?;
                 println!("{:>6} ms  {command}", began.elapsed().as_millis());
             }
         }
@@ -133,7 +163,10 @@ impl Checkout {
 fn runbooks() -> anyhow::Result<Vec<String>> {
     let mut pages = Vec::new();
     for entry in std::fs::read_dir(root().join("docs/runbooks"))? {
-        pages.push(format!("docs/runbooks/{}", entry?.file_name().to_string_lossy()));
+        pages.push(format!(
+            "docs/runbooks/{}",
+            entry?.file_name().to_string_lossy()
+        ));
     }
     pages.sort();
     Ok(pages)
@@ -154,7 +187,9 @@ async fn commands_of_guides_and_runbooks_work_in_the_lab() -> anyhow::Result<()>
     pages.extend(runbooks()?);
     // The last one, because it removes clusters.
     pages.push("docs/tasks/trust.md".to_owned());
-    let count = Checkout::new()?.run_pages("target/debug/isthmus-lab up --detach", &pages).await?;
+    let count = Checkout::new()?
+        .run_pages("target/debug/isthmus-lab up --detach", &pages)
+        .await?;
     ensure!(count > 30, "only {count} commands were found");
     Ok(())
 }

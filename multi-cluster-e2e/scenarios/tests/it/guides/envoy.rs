@@ -14,9 +14,16 @@ async fn envoy_accepts_the_files_of_its_guide() -> anyhow::Result<()> {
     for (name, text) in files {
         let path = directory.path().join(&name);
         std::fs::write(&path, text)?;
-        let output =
-            Command::new(Binaries::envoy()?).args(["--mode", "validate", "-c"]).arg(path).output().await?;
-        ensure!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = Command::new(Binaries::envoy()?)
+            .args(["--mode", "validate", "-c"])
+            .arg(path)
+            .output()
+            .await?;
+        ensure!(
+            output.status.success(),
+            "{name}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
     Ok(())
 }

@@ -32,7 +32,11 @@ async fn agent_resumes_watches_after_api_server_restart() -> anyhow::Result<()> 
         })
         .await?;
     let count = |wanted| actions.iter().filter(|action| *action == wanted).count();
-    assert_eq!((count("export_added"), count("export_removed")), (2, 0), "{actions:?}");
+    assert_eq!(
+        (count("export_added"), count("export_removed")),
+        (2, 0),
+        "{actions:?}"
+    );
     federation.stop().await
 }
 
@@ -44,16 +48,26 @@ async fn agent_starts_from_snapshot_without_api_server() -> anyhow::Result<()> {
     west.export("echo").await?;
     east.wait_import("echo").await?;
     west.wait_condition("echo", "Ready", "True").await?;
-    federation.wait_saved(west, "objects.snapshot", "echo").await?;
+    federation
+        .wait_saved(west, "objects.snapshot", "echo")
+        .await?;
     west.api.stop_api().await?;
     federation.kill_agent(west).await?;
     federation.start_agent(west)?;
-    federation.wait_ready(&west.lab.agent_name(), west.lab.agent_http).await?;
+    federation
+        .wait_ready(&west.lab.agent_name(), west.lab.agent_http)
+        .await?;
     let exported = |status: &Value| {
-        let Some(exports) = status["exports"].as_array() else { return false };
-        exports.iter().any(|e| e.to_string().contains("echo") && e["state"] == "committed")
+        let Some(exports) = status["exports"].as_array() else {
+            return false;
+        };
+        exports
+            .iter()
+            .any(|e| e.to_string().contains("echo") && e["state"] == "committed")
     };
-    federation.wait_status(west, "the agent to export from its snapshot", exported).await?;
+    federation
+        .wait_status(west, "the agent to export from its snapshot", exported)
+        .await?;
     east.wait_import("echo").await?;
     west.api.start_api().await?;
     west.create_service("second").await?;
@@ -77,7 +91,9 @@ async fn agent_reports_untrusted_api_server_and_recovers() -> anyhow::Result<()>
         let text = status.to_string().to_lowercase();
         text.contains("certificate") || text.contains("ca ")
     };
-    federation.wait_status(east, "the agent to report the certificate", reported).await?;
+    federation
+        .wait_status(east, "the agent to report the certificate", reported)
+        .await?;
     federation.kill_agent(east).await?;
     east.api.kubeconfig("agent")?;
     federation.start_agent(east)?;

@@ -23,15 +23,27 @@ pub(crate) struct KubeCluster {
 }
 
 impl KubeCluster {
-    pub(crate) async fn new(api: ApiServer, lab: LabCluster, gateway: IpAddr) -> anyhow::Result<Self> {
+    pub(crate) async fn new(
+        api: ApiServer,
+        lab: LabCluster,
+        gateway: IpAddr,
+    ) -> anyhow::Result<Self> {
         let objects = api.objects().await?;
-        Ok(Self { api, objects, lab, gateway })
+        Ok(Self {
+            api,
+            objects,
+            lab,
+            gateway,
+        })
     }
 
     /// Creates a Service with port 80 and one ready endpoint.
     pub(crate) async fn create_service(&self, name: &str) -> anyhow::Result<()> {
-        self.create_service_with(name, json!({"ports": [{"name": "http", "port": 80, "protocol": "TCP"}]}))
-            .await
+        self.create_service_with(
+            name,
+            json!({"ports": [{"name": "http", "port": 80, "protocol": "TCP"}]}),
+        )
+        .await
     }
 
     /// Creates a Service with this spec and one ready endpoint on port 8080.
@@ -87,7 +99,9 @@ impl KubeCluster {
                 })
                 .cloned()
         };
-        self.objects.wait_until(Kind::SERVICE_IMPORT, (DEMO, name), TIMEOUT, has_vip).await
+        self.objects
+            .wait_until(Kind::SERVICE_IMPORT, (DEMO, name), TIMEOUT, has_vip)
+            .await
     }
 
     /// Waits until an object is deleted.
@@ -104,11 +118,15 @@ impl KubeCluster {
     ) -> anyhow::Result<(String, String)> {
         let check = |found: Option<&Value>| {
             let conditions = found?["status"]["conditions"].as_array()?;
-            let condition = conditions.iter().find(|c| c["type"] == kind && c["status"] == status)?;
+            let condition = conditions
+                .iter()
+                .find(|c| c["type"] == kind && c["status"] == status)?;
             let text = |key: &str| condition[key].as_str().unwrap_or_default().to_owned();
             Some((text("reason"), text("message")))
         };
-        self.objects.wait_until(Kind::SERVICE_EXPORT, (DEMO, name), TIMEOUT, check).await
+        self.objects
+            .wait_until(Kind::SERVICE_EXPORT, (DEMO, name), TIMEOUT, check)
+            .await
     }
 
     /// Waits until an export is invalid for this reason, and returns the message.
@@ -117,40 +135,70 @@ impl KubeCluster {
     pub(crate) async fn wait_invalid(&self, name: &str, reason: &str) -> anyhow::Result<String> {
         let check = |found: Option<&Value>| {
             let conditions = found?["status"]["conditions"].as_array()?;
-            let condition = conditions.iter().find(|c| c["type"] == "Valid" && c["status"] == "False")?;
+            let condition = conditions
+                .iter()
+                .find(|c| c["type"] == "Valid" && c["status"] == "False")?;
             (condition["reason"] == reason)
                 .then(|| condition["message"].as_str().unwrap_or_default().to_owned())
         };
-        self.objects.wait_until(Kind::SERVICE_EXPORT, (DEMO, name), TIMEOUT, check).await
+        self.objects
+            .wait_until(Kind::SERVICE_EXPORT, (DEMO, name), TIMEOUT, check)
+            .await
     }
 
     /// Returns the derived Service of an import, if it exists.
     pub(crate) async fn derived_service(&self, name: &str) -> anyhow::Result<Option<Value>> {
-        let selector =
-            format!("app.kubernetes.io/managed-by=isthmus,multicluster.kubernetes.io/service-name={name}");
-        Ok(self.objects.list(Kind::SERVICE, DEMO, &selector).await?.pop())
+        let selector = format!(
+            "app.kubernetes.io/managed-by=isthmus,multicluster.kubernetes.io/service-name={name}"
+        );
+        Ok(self
+            .objects
+            .list(Kind::SERVICE, DEMO, &selector)
+            .await?
+            .pop())
     }
 
     /// Waits until the status of the derived Service of an import has `vip`, and returns the Service.
-    pub(crate) async fn wait_derived_service(&self, vip: &str, name: &str) -> anyhow::Result<Value> {
+    pub(crate) async fn wait_derived_service(
+        &self,
+        vip: &str,
+        name: &str,
+    ) -> anyhow::Result<Value> {
         let check = || async {
             let derived = self.derived_service(name).await?.unwrap_or_default();
             let has_vip = derived["status"]["loadBalancer"]["ingress"][0]["ip"] == vip;
-            Ok(if has_vip { Condition::Met(derived) } else { Condition::NotMet(derived.to_string()) })
+            Ok(if has_vip {
+                Condition::Met(derived)
+            } else {
+                Condition::NotMet(derived.to_string())
+            })
         };
-        Ok(wait_until(&format!("the derived Service of {name} to have {vip}"), TIMEOUT, check).await?.0)
+        Ok(wait_until(
+            &format!("the derived Service of {name} to have {vip}"),
+            TIMEOUT,
+            check,
+        )
+        .await?
+        .0)
     }
 
     /// Waits until exactly one EndpointSlice has these labels, and returns it.
     pub(crate) async fn wait_slice(&self, labels: &str) -> anyhow::Result<Value> {
         let check = || async {
-            let mut found = self.objects.list(Kind::ENDPOINT_SLICE, DEMO, labels).await?;
+            let mut found = self
+                .objects
+                .list(Kind::ENDPOINT_SLICE, DEMO, labels)
+                .await?;
             Ok(match found.len() {
                 1 => Condition::Met(found.remove(0)),
                 _ => Condition::NotMet(format!("{found:?}")),
             })
         };
-        Ok(wait_until(&format!("one EndpointSlice with {labels}"), TIMEOUT, check).await?.0)
+        Ok(
+            wait_until(&format!("one EndpointSlice with {labels}"), TIMEOUT, check)
+                .await?
+                .0,
+        )
     }
 
     /// Creates the Service and EndpointSlice of the chart's gateways, with one ready pod at [`Self::gateway`].
@@ -197,16 +245,22 @@ async fn grant(objects: &Objects, selects: impl Fn(&Rule) -> bool) -> anyhow::Re
         };
         selected.map(to_json).collect()
     };
-    let subject = json!([{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "agent"}]);
-    for (kind, namespace, scope) in
-        [("ClusterRole", None, Scope::Cluster), ("Role", Some(SYSTEM), Scope::OwnNamespace)]
-    {
-        let meta = namespace
-            .map_or_else(|| json!({"name": "agent"}), |ns| json!({"name": "agent", "namespace": ns}));
+    let subject =
+        json!([{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "agent"}]);
+    for (kind, namespace, scope) in [
+        ("ClusterRole", None, Scope::Cluster),
+        ("Role", Some(SYSTEM), Scope::OwnNamespace),
+    ] {
+        let meta = namespace.map_or_else(
+            || json!({"name": "agent"}),
+            |ns| json!({"name": "agent", "namespace": ns}),
+        );
         let version = "rbac.authorization.k8s.io/v1";
-        let role = json!({"apiVersion": version, "kind": kind, "metadata": meta, "rules": rules(scope)});
+        let role =
+            json!({"apiVersion": version, "kind": kind, "metadata": meta, "rules": rules(scope)});
         objects.apply(role).await?;
-        let reference = json!({"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": "agent"});
+        let reference =
+            json!({"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": "agent"});
         let binding = format!("{kind}Binding");
         objects
             .apply(json!({

@@ -30,16 +30,31 @@ struct Cluster {
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_configures_the_dns_of_each_platform() -> anyhow::Result<()> {
     let cluster = Cluster::start().await?;
-    assert!(matches!(cluster.apply().await, Err(CoreDnsError::NoBackend)));
+    assert!(matches!(
+        cluster.apply().await,
+        Err(CoreDnsError::NoBackend)
+    ));
     assert_eq!(cluster.remove().await?, ZoneChange::None);
     rke2_needs_a_manual_step(&cluster).await.context("RKE2")?;
     // Each platform leaves its objects, which the later ones take precedence over.
-    kube_dns_gets_a_stub_domain(&cluster).await.context("kube-dns")?;
-    openshift_gets_a_server(&cluster).await.context("OpenShift")?;
-    edit_does_not_block_the_eks_add_on(&cluster).await.context("EKS")?;
-    edit_of_an_operator_stays_protected(&cluster).await.context("edited Corefile")?;
-    block_without_comments_is_removed_or_reported(&cluster).await.context("kubeadm")?;
-    managed_corefile_imports_the_zone(&cluster).await.context("coredns-custom")?;
+    kube_dns_gets_a_stub_domain(&cluster)
+        .await
+        .context("kube-dns")?;
+    openshift_gets_a_server(&cluster)
+        .await
+        .context("OpenShift")?;
+    edit_does_not_block_the_eks_add_on(&cluster)
+        .await
+        .context("EKS")?;
+    edit_of_an_operator_stays_protected(&cluster)
+        .await
+        .context("edited Corefile")?;
+    block_without_comments_is_removed_or_reported(&cluster)
+        .await
+        .context("kubeadm")?;
+    managed_corefile_imports_the_zone(&cluster)
+        .await
+        .context("coredns-custom")?;
     cluster.api.stop().await;
     Ok(())
 }
@@ -57,19 +72,31 @@ async fn rke2_needs_a_manual_step(cluster: &Cluster) -> anyhow::Result<()> {
 
 async fn kube_dns_gets_a_stub_domain(cluster: &Cluster) -> anyhow::Result<()> {
     let domains = async || -> anyhow::Result<Value> {
-        Ok(serde_json::from_str(&cluster.read("kube-dns", "stubDomains").await?)?)
+        Ok(serde_json::from_str(
+            &cluster.read("kube-dns", "stubDomains").await?,
+        )?)
     };
     // An earlier release has written the zone into the cache, which also reads the stub domains.
-    cluster.write("node-local-dns", "Corefile", &with_zone()).await?;
-    cluster.write("kube-dns", "stubDomains", r#"{"corp": ["10.0.0.1"]}"#).await?;
+    cluster
+        .write("node-local-dns", "Corefile", &with_zone())
+        .await?;
+    cluster
+        .write("kube-dns", "stubDomains", r#"{"corp": ["10.0.0.1"]}"#)
+        .await?;
     cluster.add_zone().await?;
-    assert_eq!(domains().await?, json!({"corp": ["10.0.0.1"], "clusterset.local": [DNS]}));
+    assert_eq!(
+        domains().await?,
+        json!({"corp": ["10.0.0.1"], "clusterset.local": [DNS]})
+    );
     assert_eq!(cluster.read("node-local-dns", "Corefile").await?, COREFILE);
     assert_eq!(cluster.remove().await?, ZoneChange::Removed);
     assert_eq!(domains().await?, json!({"corp": ["10.0.0.1"]}));
 
     let printed = serde_saphyr::from_str(&coredns::kube_dns_entry(DNS))?;
-    cluster.objects.merge(Kind::CONFIG_MAP, SYSTEM, "kube-dns", printed).await?;
+    cluster
+        .objects
+        .merge(Kind::CONFIG_MAP, SYSTEM, "kube-dns", printed)
+        .await?;
     assert_eq!(cluster.apply().await?, ZoneChange::Replaced);
     assert_eq!(cluster.remove().await?, ZoneChange::Removed);
     assert_eq!(cluster.read("kube-dns", "stubDomains").await?, "");
@@ -80,11 +107,13 @@ async fn openshift_gets_a_server(cluster: &Cluster) -> anyhow::Result<()> {
     // The schema of `spec.servers` in OpenShift's CRD: an atomic list, whose entries have a default.
     let strings = json!({"type": "array", "items": {"type": "string"}});
     let object = |properties: Value| json!({"type": "object", "properties": properties});
-    let forward = object(json!({"upstreams": strings, "policy": {"type": "string", "default": "Random"}}));
-    let server = object(json!({"name": {"type": "string"}, "zones": strings, "forwardPlugin": forward}));
-    let schema = object(json!({"spec": object(json!({"servers": {"type": "array", "items": server}}))}));
-    let version =
-        json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}});
+    let forward =
+        object(json!({"upstreams": strings, "policy": {"type": "string", "default": "Random"}}));
+    let server =
+        object(json!({"name": {"type": "string"}, "zones": strings, "forwardPlugin": forward}));
+    let schema =
+        object(json!({"spec": object(json!({"servers": {"type": "array", "items": server}}))}));
+    let version = json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}});
     let crd = json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": {"name": "dnses.operator.openshift.io"},
@@ -95,7 +124,12 @@ async fn openshift_gets_a_server(cluster: &Cluster) -> anyhow::Result<()> {
     });
     crds::install_one(&cluster.objects, crd).await?;
     let servers = async || -> anyhow::Result<Value> {
-        Ok(cluster.objects.get(OPERATOR, "", "default").await?.unwrap_or_default()["spec"]["servers"].clone())
+        Ok(cluster
+            .objects
+            .get(OPERATOR, "", "default")
+            .await?
+            .unwrap_or_default()["spec"]["servers"]
+            .clone())
     };
     let entry = |name: &str, zone: &str, upstream: &str| json!({"name": name, "zones": [zone], "forwardPlugin": {"upstreams": [upstream], "policy": "Random"}});
     let corp = entry("corp", "corp.example", "10.0.0.1");
@@ -104,14 +138,23 @@ async fn openshift_gets_a_server(cluster: &Cluster) -> anyhow::Result<()> {
     });
     cluster.objects.apply(operator).await?;
     cluster.add_zone().await?;
-    assert_eq!(servers().await?, json!([corp, entry("isthmus", "clusterset.local", "10.96.0.53")]));
+    assert_eq!(
+        servers().await?,
+        json!([corp, entry("isthmus", "clusterset.local", "10.96.0.53")])
+    );
     coredns::apply(&cluster.agent, "fd00::53".parse()?, RestartPolicy::IfNeeded).await?;
-    assert_eq!(servers().await?, json!([corp, entry("isthmus", "clusterset.local", "[fd00::53]:53")]));
+    assert_eq!(
+        servers().await?,
+        json!([corp, entry("isthmus", "clusterset.local", "[fd00::53]:53")])
+    );
     assert_eq!(cluster.remove().await?, ZoneChange::Removed);
     assert_eq!(servers().await?, json!([corp]));
 
     let printed = serde_saphyr::from_str(&coredns::openshift_server(DNS))?;
-    cluster.objects.merge(OPERATOR, "", "default", printed).await?;
+    cluster
+        .objects
+        .merge(OPERATOR, "", "default", printed)
+        .await?;
     assert_eq!(cluster.apply().await?, ZoneChange::None);
     assert_eq!(cluster.remove().await?, ZoneChange::Removed);
     assert_eq!(servers().await?, Value::Null);
@@ -121,21 +164,34 @@ async fn openshift_gets_a_server(cluster: &Cluster) -> anyhow::Result<()> {
 async fn edit_does_not_block_the_eks_add_on(cluster: &Cluster) -> anyhow::Result<()> {
     assert!(cluster.update_add_on(COREFILE)?.status.success());
     cluster.add_zone().await?;
-    assert!(cluster.read("node-local-dns", "Corefile").await?.contains("clusterset.local"));
+    assert!(
+        cluster
+            .read("node-local-dns", "Corefile")
+            .await?
+            .contains("clusterset.local")
+    );
     let update = cluster.update_add_on(&COREFILE.replace("reload", "reload 10s"))?;
     assert!(update.status.success(), "{update:?}");
     cluster.add_zone().await?;
 
     // With the zone in the values of the add-on, an update keeps it.
     let values: Value = serde_saphyr::from_str(&coredns::eks_values(DNS, COREFILE)?)?;
-    assert!(cluster.update_add_on(values["corefile"].as_str().context("no corefile")?)?.status.success());
+    assert!(
+        cluster
+            .update_add_on(values["corefile"].as_str().context("no corefile")?)?
+            .status
+            .success()
+    );
     assert_eq!(cluster.apply().await?, ZoneChange::None);
     Ok(())
 }
 
 async fn edit_of_an_operator_stays_protected(cluster: &Cluster) -> anyhow::Result<()> {
     let edited = json!({"data": {"Corefile": COREFILE.replace("reload", "reload\n    log")}});
-    cluster.objects.merge(Kind::CONFIG_MAP, SYSTEM, "coredns", edited).await?;
+    cluster
+        .objects
+        .merge(Kind::CONFIG_MAP, SYSTEM, "coredns", edited)
+        .await?;
     cluster.add_zone().await?;
     let update = cluster.update_add_on(COREFILE)?;
     assert!(
@@ -154,7 +210,10 @@ async fn block_without_comments_is_removed_or_reported(cluster: &Cluster) -> any
     }
     let edited = with_zone().replace("errors", "log");
     cluster.write("coredns", "Corefile", &edited).await?;
-    assert!(matches!(cluster.remove().await, Err(CoreDnsError::Remains { line: 5, .. })));
+    assert!(matches!(
+        cluster.remove().await,
+        Err(CoreDnsError::Remains { line: 5, .. })
+    ));
     assert_eq!(cluster.read("coredns", "Corefile").await?, edited);
     Ok(())
 }
@@ -164,19 +223,30 @@ async fn managed_corefile_imports_the_zone(cluster: &Cluster) -> anyhow::Result<
     cluster.write("coredns", "Corefile", &managed).await?;
     cluster.add_zone().await?;
     assert_eq!(cluster.read("coredns", "Corefile").await?, managed);
-    cluster.write("coredns-custom", "corp.server", "corp {\n}\n").await?;
+    cluster
+        .write("coredns-custom", "corp.server", "corp {\n}\n")
+        .await?;
     assert_eq!(cluster.remove().await?, ZoneChange::Removed);
     assert_eq!(cluster.read("coredns-custom", "isthmus.server").await?, "");
-    assert_eq!(cluster.read("coredns-custom", "corp.server").await?, "corp {\n}\n");
+    assert_eq!(
+        cluster.read("coredns-custom", "corp.server").await?,
+        "corp {\n}\n"
+    );
 
     let printed = serde_saphyr::from_str(&coredns::custom_patch(DNS, &listen()))?;
-    cluster.objects.merge(Kind::CONFIG_MAP, SYSTEM, "coredns-custom", printed).await?;
+    cluster
+        .objects
+        .merge(Kind::CONFIG_MAP, SYSTEM, "coredns-custom", printed)
+        .await?;
     assert_eq!(cluster.apply().await?, ZoneChange::None);
     Ok(())
 }
 
 fn listen() -> Listen {
-    Listen { port: 53, bind: String::new() }
+    Listen {
+        port: 53,
+        bind: String::new(),
+    }
 }
 
 /// The Corefile with the stub zone, but without its markers.
@@ -210,43 +280,74 @@ impl Cluster {
             "subjects": [{"apiGroup": group, "kind": "User", "name": "agent"}],
         });
         objects.apply(binding).await?;
-        let cluster = Self { api, objects, agent };
-        let is_granted = || async { Ok(Condition::from_result(cluster.remove().await.map_err(Into::into))) };
+        let cluster = Self {
+            api,
+            objects,
+            agent,
+        };
+        let is_granted = || async {
+            Ok(Condition::from_result(
+                cluster.remove().await.map_err(Into::into),
+            ))
+        };
         wait_until("the permissions to apply", TIMEOUT, is_granted).await?;
         Ok(cluster)
     }
 
     async fn apply(&self) -> Result<ZoneChange, CoreDnsError> {
-        Ok(coredns::apply(&self.agent, DNS, RestartPolicy::IfNeeded).await?.change)
+        Ok(coredns::apply(&self.agent, DNS, RestartPolicy::IfNeeded)
+            .await?
+            .change)
     }
 
     async fn remove(&self) -> Result<ZoneChange, CoreDnsError> {
-        Ok(coredns::remove(&self.agent, RestartPolicy::IfNeeded).await?.change)
+        Ok(coredns::remove(&self.agent, RestartPolicy::IfNeeded)
+            .await?
+            .change)
     }
 
     /// Also checks that a second run changes nothing.
     async fn add_zone(&self) -> anyhow::Result<()> {
-        assert_eq!((self.apply().await?, self.apply().await?), (ZoneChange::Added, ZoneChange::None));
+        assert_eq!(
+            (self.apply().await?, self.apply().await?),
+            (ZoneChange::Added, ZoneChange::None)
+        );
         Ok(())
     }
 
     /// An empty text if the key does not exist.
     async fn read(&self, name: &str, key: &str) -> anyhow::Result<String> {
-        let found = self.objects.get(Kind::CONFIG_MAP, SYSTEM, name).await?.context("no ConfigMap")?;
+        let found = self
+            .objects
+            .get(Kind::CONFIG_MAP, SYSTEM, name)
+            .await?
+            .context("no ConfigMap")?;
         Ok(found["data"][key].as_str().unwrap_or_default().to_owned())
     }
 
     async fn write(&self, name: &str, key: &str, text: &str) -> anyhow::Result<()> {
-        self.objects.apply(config_map(name, key, text)).await.map(drop)
+        self.objects
+            .apply(config_map(name, key, text))
+            .await
+            .map(drop)
     }
 
     /// A server-side apply of the Corefile without `--force-conflicts`, by the field manager of EKS.
     fn update_add_on(&self, corefile: &str) -> anyhow::Result<Output> {
         let file = tempfile::NamedTempFile::new()?;
-        std::fs::write(&file, config_map("coredns", "Corefile", corefile).to_string())?;
+        std::fs::write(
+            &file,
+            config_map("coredns", "Corefile", corefile).to_string(),
+        )?;
         let mut kubectl = std::process::Command::new(Binaries::find()?.program("kubectl"));
         kubectl.arg("--kubeconfig").arg(self.api.kubeconfig(ADMIN)?);
-        kubectl.args(["apply", "--server-side", "--field-manager=eks", "--validate=false", "--filename"]);
+        kubectl.args([
+            "apply",
+            "--server-side",
+            "--field-manager=eks",
+            "--validate=false",
+            "--filename",
+        ]);
         Ok(kubectl.arg(file.path()).output()?)
     }
 }

@@ -16,29 +16,53 @@ async fn export_creates_imports_until_the_last_export_is_deleted() -> anyhow::Re
     assert_eq!(import["spec"]["type"], "ClusterSetIP");
     assert_eq!(import["spec"]["ports"][0]["port"], 80);
     assert_eq!(import["status"]["clusters"][0]["cluster"], "west");
-    let vip = import["spec"]["ips"][0].as_str().unwrap_or_default().to_owned();
+    let vip = import["spec"]["ips"][0]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
     assert!(vip.starts_with("247.240."), "{import}");
     assert_eq!(
         west.wait_import("echo").await?["spec"]["ips"][0],
         vip.as_str(),
         "the VIP differs between clusters"
     );
-    assert_eq!(west.wait_condition("echo", "Valid", "True").await?.0, "Valid");
-    assert_eq!(west.wait_condition("echo", "Ready", "True").await?.0, "Exported");
-    assert_eq!(west.wait_condition("echo", "Conflict", "False").await?.0, "NoConflicts");
+    assert_eq!(
+        west.wait_condition("echo", "Valid", "True").await?.0,
+        "Valid"
+    );
+    assert_eq!(
+        west.wait_condition("echo", "Ready", "True").await?.0,
+        "Exported"
+    );
+    assert_eq!(
+        west.wait_condition("echo", "Conflict", "False").await?.0,
+        "NoConflicts"
+    );
 
     // kube-proxy uses the VIP, and the address of the gateway as its endpoint.
     let derived = east.wait_derived_service(&vip, "echo").await?;
-    let name = derived["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+    let name = derived["metadata"]["name"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
     assert_eq!(derived["spec"]["loadBalancerClass"], "isthmus.dev/vip");
-    assert_eq!(derived["metadata"]["ownerReferences"][0]["kind"], "ServiceImport");
-    let slice = east.wait_slice(&format!("kubernetes.io/service-name={name}")).await?;
-    assert_eq!(slice["endpoints"][0]["addresses"][0], east.gateway.to_string());
-    let labels =
-        "multicluster.kubernetes.io/service-name=echo,multicluster.kubernetes.io/source-cluster=west";
+    assert_eq!(
+        derived["metadata"]["ownerReferences"][0]["kind"],
+        "ServiceImport"
+    );
+    let slice = east
+        .wait_slice(&format!("kubernetes.io/service-name={name}"))
+        .await?;
+    assert_eq!(
+        slice["endpoints"][0]["addresses"][0],
+        east.gateway.to_string()
+    );
+    let labels = "multicluster.kubernetes.io/service-name=echo,multicluster.kubernetes.io/source-cluster=west";
     east.wait_slice(labels).await?;
 
-    west.objects.delete(Kind::SERVICE_EXPORT, DEMO, "echo").await?;
+    west.objects
+        .delete(Kind::SERVICE_EXPORT, DEMO, "echo")
+        .await?;
     for cluster in [east, west] {
         cluster.wait_deleted(Kind::SERVICE_IMPORT, "echo").await?;
     }

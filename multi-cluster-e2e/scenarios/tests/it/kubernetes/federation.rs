@@ -68,18 +68,30 @@ impl KubeFederation {
     /// Starts everything except the agents, whose configuration and join tokens are ready.
     pub(crate) async fn without_agents(crds: Crds) -> anyhow::Result<Self> {
         let options = Options::cluster().with_user("agent");
-        let (east, west) = tokio::try_join!(ApiServer::start(options.clone()), ApiServer::start(options))?;
+        let (east, west) =
+            tokio::try_join!(ApiServer::start(options.clone()), ApiServer::start(options))?;
         east.install_crds(&crds::ours()?).await?;
         if crds == Crds::Installed {
             west.install_crds(&crds::ours()?).await?;
         }
         let layout = Layout::temporary()?;
-        let clusters = ["east", "west"].iter().map(|id| id.parse()).collect::<Result<Vec<_>, _>>()?;
-        let spec = LabSpec { servers: 1, clusters, ports: PortChoice::Random, ..LabSpec::default() };
+        let clusters = ["east", "west"]
+            .iter()
+            .map(|id| id.parse())
+            .collect::<Result<Vec<_>, _>>()?;
+        let spec = LabSpec {
+            servers: 1,
+            clusters,
+            ports: PortChoice::Random,
+            ..LabSpec::default()
+        };
         let (topology, blocks) = plan(&spec, &layout, None)?;
         let binaries = Binaries::locate()?;
         let supervisor = Supervisor::new(Reaper::start(&binaries.program("isthmus-lab")?)?);
-        layout.removed_at_end().into_iter().for_each(|path| supervisor.remove_on_death(path));
+        layout
+            .removed_at_end()
+            .into_iter()
+            .for_each(|path| supervisor.remove_on_death(path));
         create_private_dir(&layout.root().join("logs"))?;
         ca::create(&layout, &topology.clusterset)?;
         let [east_lab, west_lab] = [0, 1].map(|index| topology.clusters[index].clone());
@@ -107,7 +119,8 @@ impl KubeFederation {
             self.launch_agent(cluster)?;
         }
         for cluster in [&self.east, &self.west] {
-            self.wait_ready(&cluster.lab.agent_name(), cluster.lab.agent_http).await?;
+            self.wait_ready(&cluster.lab.agent_name(), cluster.lab.agent_http)
+                .await?;
         }
         Ok(())
     }
@@ -124,15 +137,24 @@ impl KubeFederation {
 
     /// Starts one agent for the first time.
     pub(crate) fn launch_agent(&self, cluster: &KubeCluster) -> anyhow::Result<()> {
-        self.launch(&cluster.lab.agent_name(), "isthmus-agent", self.agent_config(cluster))
+        self.launch(
+            &cluster.lab.agent_name(),
+            "isthmus-agent",
+            self.agent_config(cluster),
+        )
     }
 
     /// Starts a replica of an agent with an empty data directory, as in a new pod. Returns its admin address.
-    pub(crate) fn launch_replica(&self, cluster: &KubeCluster, name: &str) -> anyhow::Result<SocketAddr> {
+    pub(crate) fn launch_replica(
+        &self,
+        cluster: &KubeCluster,
+        name: &str,
+    ) -> anyhow::Result<SocketAddr> {
         let http = Ports::new(PortChoice::Random).pick(cluster.lab.dns.ip(), 0)?;
         let directory = self.layout.root().join(name);
         create_private_dir(&directory)?;
-        let mut config: toml::Table = std::fs::read_to_string(self.agent_config(cluster))?.parse()?;
+        let mut config: toml::Table =
+            std::fs::read_to_string(self.agent_config(cluster))?.parse()?;
         config["data_dir"] = directory.display().to_string().into();
         for (table, listen) in [
             ("local", "127.0.0.1:0".to_owned()),
@@ -141,8 +163,10 @@ impl KubeFederation {
         ] {
             config[table]["listen"] = listen.into();
         }
-        let text =
-            format!("{}\n[replicas]\nname = '{name}'\nlisten = '127.0.0.1:0'\n", toml::to_string(&config)?);
+        let text = format!(
+            "{}\n[replicas]\nname = '{name}'\nlisten = '127.0.0.1:0'\n",
+            toml::to_string(&config)?
+        );
         write_secret(&directory.join("agent.toml"), &text)?;
         self.launch(name, "isthmus-agent", directory.join("agent.toml"))?;
         Ok(http)
@@ -161,12 +185,17 @@ impl KubeFederation {
     /// Runs `isthmus-agent check` and returns its steps, one JSON object each.
     pub(crate) async fn check_agent(&self, cluster: &KubeCluster) -> anyhow::Result<Vec<Value>> {
         let mut command = tokio::process::Command::new(self.binaries.program("isthmus-agent")?);
-        command.args(["check", "--output", "json", "--config"]).arg(self.agent_config(cluster));
+        command
+            .args(["check", "--output", "json", "--config"])
+            .arg(self.agent_config(cluster));
         // The connection to the API server must ignore it.
         command.env("HTTPS_PROXY", "http://127.0.0.1:1");
         let output = command.kill_on_drop(true).output().await?;
         let lines = String::from_utf8(output.stdout)?;
-        lines.lines().map(|line| Ok(serde_json::from_str(line)?)).collect()
+        lines
+            .lines()
+            .map(|line| Ok(serde_json::from_str(line)?))
+            .collect()
     }
 
     /// Kills an agent.
@@ -181,7 +210,9 @@ impl KubeFederation {
 
     /// Kills the federation server.
     pub(crate) async fn kill_server(&self) -> anyhow::Result<()> {
-        self.supervisor.stop(&self.topology.servers[0].name(), true).await
+        self.supervisor
+            .stop(&self.topology.servers[0].name(), true)
+            .await
     }
 
     /// Waits until a file in an agent's data directory contains `text`. `view.lkg` has the agent's view of the
@@ -195,24 +226,33 @@ impl KubeFederation {
         let file = self.data_dir(cluster).join(file);
         let check = || async {
             let bytes = std::fs::read(&file).unwrap_or_default();
-            let has = bytes.windows(text.len()).any(|window| window == text.as_bytes());
+            let has = bytes
+                .windows(text.len())
+                .any(|window| window == text.as_bytes());
             Ok(if has {
                 Condition::Met(())
             } else {
                 Condition::NotMet(format!("{} bytes without {text}", bytes.len()))
             })
         };
-        wait_until(&format!("the agent to save {text}"), TIMEOUT, check).await.map(drop)
+        wait_until(&format!("the agent to save {text}"), TIMEOUT, check)
+            .await
+            .map(drop)
     }
 
     /// Reads the last known good view of an agent, once it contains the agent's own cluster.
     pub(crate) async fn saved_view(&self, cluster: &KubeCluster) -> anyhow::Result<Vec<u8>> {
-        self.wait_saved(cluster, VIEW, cluster.lab.id.as_str()).await?;
+        self.wait_saved(cluster, VIEW, cluster.lab.id.as_str())
+            .await?;
         Ok(std::fs::read(self.data_dir(cluster).join(VIEW))?)
     }
 
     /// Replaces the last known good view of a stopped agent.
-    pub(crate) fn replace_saved_view(&self, cluster: &KubeCluster, view: &[u8]) -> anyhow::Result<()> {
+    pub(crate) fn replace_saved_view(
+        &self,
+        cluster: &KubeCluster,
+        view: &[u8],
+    ) -> anyhow::Result<()> {
         Ok(std::fs::write(self.data_dir(cluster).join(VIEW), view)?)
     }
 
@@ -223,7 +263,12 @@ impl KubeFederation {
         what: &str,
         find: impl Fn(&Value) -> C,
     ) -> anyhow::Result<C::Value> {
-        self.wait_status_of((&cluster.lab.agent_name(), cluster.lab.agent_http), what, find).await
+        self.wait_status_of(
+            (&cluster.lab.agent_name(), cluster.lab.agent_http),
+            what,
+            find,
+        )
+        .await
     }
 
     /// The same for a process with its admin address.
@@ -242,14 +287,18 @@ impl KubeFederation {
             })
         };
         let waited = wait_until(what, TIMEOUT, check).await;
-        waited.map(|(seen, _)| seen).map_err(|error| self.with_log_tail(error, name))
+        waited
+            .map(|(seen, _)| seen)
+            .map_err(|error| self.with_log_tail(error, name))
     }
 
     /// Waits until a daemon is ready.
     pub(crate) async fn wait_ready(&self, name: &str, http: SocketAddr) -> anyhow::Result<()> {
         let check = || async { Ok(Condition::from_result(self.observer.ready(http).await)) };
         let waited = wait_until(&format!("{name} to be ready"), TIMEOUT, check).await;
-        waited.map(drop).map_err(|error| self.with_log_tail(error, name))
+        waited
+            .map(drop)
+            .map_err(|error| self.with_log_tail(error, name))
     }
 
     fn data_dir(&self, cluster: &KubeCluster) -> PathBuf {
@@ -258,14 +307,19 @@ impl KubeFederation {
 
     /// Path of an agent's configuration.
     pub(crate) fn agent_config(&self, cluster: &KubeCluster) -> PathBuf {
-        self.layout.cluster(cluster.lab.id.as_str()).join("agent.toml")
+        self.layout
+            .cluster(cluster.lab.id.as_str())
+            .join("agent.toml")
     }
 
     /// Adds the last log lines of a process to an error.
     pub(crate) fn with_log_tail(&self, error: anyhow::Error, name: &str) -> anyhow::Error {
         let text = std::fs::read_to_string(self.layout.log(name)).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
-        let tail = lines.get(lines.len().saturating_sub(12)..).unwrap_or_default().join("\n");
+        let tail = lines
+            .get(lines.len().saturating_sub(12)..)
+            .unwrap_or_default()
+            .join("\n");
         error.context(format!("last log lines of {name}:\n{tail}"))
     }
 
@@ -273,7 +327,10 @@ impl KubeFederation {
     pub(crate) async fn stop(self) -> anyhow::Result<()> {
         self.supervisor.stop_all().await;
         self.supervisor.dismiss_reaper().await;
-        self.layout.removed_at_end().iter().for_each(|path| drop(std::fs::remove_dir_all(path)));
+        self.layout
+            .removed_at_end()
+            .iter()
+            .for_each(|path| drop(std::fs::remove_dir_all(path)));
         tokio::join!(self.east.api.stop(), self.west.api.stop());
         Ok(())
     }
@@ -282,7 +339,14 @@ impl KubeFederation {
         let args = vec![OsString::from("--config"), config.into()];
         let program = self.binaries.program(program)?;
         let log = self.layout.log(name);
-        self.supervisor.launch(ProcessSpec { name: name.to_owned(), program, args, log }).map(drop)
+        self.supervisor
+            .launch(ProcessSpec {
+                name: name.to_owned(),
+                program,
+                args,
+                log,
+            })
+            .map(drop)
     }
 
     async fn start_server(&self) -> anyhow::Result<()> {
@@ -306,13 +370,21 @@ impl KubeFederation {
             agent_toml(&self.layout, &self.topology, &cluster.lab, Vec::new())?.parse()?;
         config.remove("vip_view");
         let kubeconfig = cluster.api.kubeconfig("agent")?.display().to_string();
-        let settings =
-            [("kubeconfig".to_owned(), kubeconfig.into()), ("namespace".to_owned(), SYSTEM.into())];
-        let source = [("kubernetes".to_owned(), toml::Table::from_iter(settings).into())];
+        let settings = [
+            ("kubeconfig".to_owned(), kubeconfig.into()),
+            ("namespace".to_owned(), SYSTEM.into()),
+        ];
+        let source = [(
+            "kubernetes".to_owned(),
+            toml::Table::from_iter(settings).into(),
+        )];
         config.insert("source".to_owned(), toml::Table::from_iter(source).into());
         // Kubernetes rejects loopback addresses in endpoints. No client connects here, because there are no pods.
         let gateway = format!("{}:15443", cluster.gateway);
-        let gateways = config.get_mut("gateways").and_then(|g| g.get_mut(0)).context("no gateway")?;
+        let gateways = config
+            .get_mut("gateways")
+            .and_then(|g| g.get_mut(0))
+            .context("no gateway")?;
         gateways["address"] = gateway.into();
         write_secret(&self.agent_config(cluster), &toml::to_string(&config)?)
     }

@@ -22,9 +22,11 @@ async fn invalid_exports_report_their_reason_and_affect_no_others() -> anyhow::R
     west.export("outside").await?;
     west.wait_invalid("outside", "InvalidServiceType").await?;
 
-    let ports: Vec<Value> =
-        (0..300).map(|n| json!({"name": format!("p{n}"), "port": 1000 + n, "protocol": "TCP"})).collect();
-    west.create_service_with("many", json!({"ports": ports})).await?;
+    let ports: Vec<Value> = (0..300)
+        .map(|n| json!({"name": format!("p{n}"), "port": 1000 + n, "protocol": "TCP"}))
+        .collect();
+    west.create_service_with("many", json!({"ports": ports}))
+        .await?;
     west.export("many").await?;
     let message = west.wait_invalid("many", "InvalidService").await?;
     assert!(message.contains("ports"), "{message}");
@@ -34,7 +36,10 @@ async fn invalid_exports_report_their_reason_and_affect_no_others() -> anyhow::R
     east.wait_import("valid").await?;
     for invalid in ["nothing", "outside", "many"] {
         assert!(
-            east.objects.get(Kind::SERVICE_IMPORT, DEMO, invalid).await?.is_none(),
+            east.objects
+                .get(Kind::SERVICE_IMPORT, DEMO, invalid)
+                .await?
+                .is_none(),
             "{invalid} was imported"
         );
     }
@@ -59,10 +64,12 @@ async fn exported_labels_over_the_limit_are_rejected() -> anyhow::Result<()> {
         .map(|n| (format!("label-{n}"), Value::from("x".repeat(60))))
         .collect::<serde_json::Map<_, _>>()
         .into();
-    west.export_with("echo", json!({"exportedLabels": labels})).await?;
+    west.export_with("echo", json!({"exportedLabels": labels}))
+        .await?;
     let message = west.wait_invalid("echo", "InvalidService").await?;
     assert!(message.to_lowercase().contains("label"), "{message}");
-    west.export_with("echo", json!({"exportedLabels": {"a": "b"}})).await?;
+    west.export_with("echo", json!({"exportedLabels": {"a": "b"}}))
+        .await?;
     west.wait_condition("echo", "Valid", "True").await?;
     federation.stop().await
 }
@@ -76,10 +83,22 @@ async fn exports_of_a_terminating_namespace_are_withdrawn() -> anyhow::Result<()
     east.wait_import("echo").await?;
     // A finalizer of another controller keeps the export, and so the namespace, in the state Terminating.
     west.objects
-        .merge(Kind::SERVICE_EXPORT, DEMO, "echo", json!({"metadata": {"finalizers": ["test.example/hold"]}}))
+        .merge(
+            Kind::SERVICE_EXPORT,
+            DEMO,
+            "echo",
+            json!({"metadata": {"finalizers": ["test.example/hold"]}}),
+        )
         .await?;
     west.objects.delete(Kind::NAMESPACE, "", DEMO).await?;
     east.wait_deleted(Kind::SERVICE_IMPORT, "echo").await?;
-    west.objects.merge(Kind::SERVICE_EXPORT, DEMO, "echo", json!({"metadata": {"finalizers": null}})).await?;
+    west.objects
+        .merge(
+            Kind::SERVICE_EXPORT,
+            DEMO,
+            "echo",
+            json!({"metadata": {"finalizers": null}}),
+        )
+        .await?;
     federation.stop().await
 }

@@ -22,15 +22,28 @@ async fn manual_changes_of_imports_are_reverted() -> anyhow::Result<()> {
         }))
         .await?;
     let restored = |found: Option<&Value>| {
-        found.filter(|i| i["spec"]["ips"] == json!([vip]) && i["spec"]["ports"][0]["port"] == 80).cloned()
+        found
+            .filter(|i| i["spec"]["ips"] == json!([vip]) && i["spec"]["ports"][0]["port"] == 80)
+            .cloned()
     };
-    let import = east.objects.wait_until(Kind::SERVICE_IMPORT, (DEMO, "echo"), TIMEOUT, restored).await?;
-    assert_eq!(import["metadata"]["labels"]["mine"], "stays", "a label of another manager was removed");
+    let import = east
+        .objects
+        .wait_until(Kind::SERVICE_IMPORT, (DEMO, "echo"), TIMEOUT, restored)
+        .await?;
+    assert_eq!(
+        import["metadata"]["labels"]["mine"], "stays",
+        "a label of another manager was removed"
+    );
 
-    east.objects.delete(Kind::SERVICE_IMPORT, DEMO, "echo").await?;
-    let recreated =
-        |found: Option<&Value>| restored(found).filter(|i| i["metadata"]["uid"] != import["metadata"]["uid"]);
-    east.objects.wait_until(Kind::SERVICE_IMPORT, (DEMO, "echo"), TIMEOUT, recreated).await?;
+    east.objects
+        .delete(Kind::SERVICE_IMPORT, DEMO, "echo")
+        .await?;
+    let recreated = |found: Option<&Value>| {
+        restored(found).filter(|i| i["metadata"]["uid"] != import["metadata"]["uid"])
+    };
+    east.objects
+        .wait_until(Kind::SERVICE_IMPORT, (DEMO, "echo"), TIMEOUT, recreated)
+        .await?;
     federation.stop().await
 }
 
@@ -47,15 +60,23 @@ async fn unmanaged_imports_are_reported_and_not_changed() -> anyhow::Result<()> 
     west.create_service("echo").await?;
     west.export("echo").await?;
     let reported = |status: &Value| status["kubernetes"].to_string().contains("demo/echo");
-    federation.wait_status(east, "the agent to report the unmanaged import", reported).await?;
-    let after = east.objects.get(Kind::SERVICE_IMPORT, DEMO, "echo").await?.unwrap_or_default();
+    federation
+        .wait_status(east, "the agent to report the unmanaged import", reported)
+        .await?;
+    let after = east
+        .objects
+        .get(Kind::SERVICE_IMPORT, DEMO, "echo")
+        .await?
+        .unwrap_or_default();
     assert_eq!(
         before["metadata"]["resourceVersion"], after["metadata"]["resourceVersion"],
         "the unmanaged import was changed"
     );
 
     // Once it is deleted, the agent creates its own.
-    east.objects.delete(Kind::SERVICE_IMPORT, DEMO, "echo").await?;
+    east.objects
+        .delete(Kind::SERVICE_IMPORT, DEMO, "echo")
+        .await?;
     let import = east.wait_import("echo").await?;
     assert_ne!(import["spec"]["ips"][0], "192.0.2.9");
     federation.stop().await

@@ -13,7 +13,9 @@ async fn crds_can_be_installed_removed_and_reinstalled() -> anyhow::Result<()> {
     federation.start_agents().await?;
     let (east, west) = (federation.east(), federation.west());
     let reported = |status: &Value| status.to_string().contains("multicluster.x-k8s.io");
-    federation.wait_status(west, "the agent to report the missing CRDs", reported).await?;
+    federation
+        .wait_status(west, "the agent to report the missing CRDs", reported)
+        .await?;
 
     west.api.install_crds(&crds::ours()?).await?;
     west.create_service("echo").await?;
@@ -23,7 +25,9 @@ async fn crds_can_be_installed_removed_and_reinstalled() -> anyhow::Result<()> {
 
     // Without the CRD, east has no imports, but still exports.
     east.objects.delete(Kind::CRD, "", IMPORTS).await?;
-    east.objects.wait_deleted(Kind::CRD, ("", IMPORTS), TIMEOUT).await?;
+    east.objects
+        .wait_deleted(Kind::CRD, ("", IMPORTS), TIMEOUT)
+        .await?;
     east.create_service("second").await?;
     east.export("second").await?;
     west.wait_import("second").await?;
@@ -39,7 +43,10 @@ async fn cluster_with_only_v1alpha1_crds_works() -> anyhow::Result<()> {
     for path in crds::ours()? {
         let mut crd = crds::read(&path)?;
         if crd["spec"]["group"] == "multicluster.x-k8s.io" {
-            let versions = crd["spec"]["versions"].as_array().cloned().unwrap_or_default();
+            let versions = crd["spec"]["versions"]
+                .as_array()
+                .cloned()
+                .unwrap_or_default();
             let mut only = versions
                 .iter()
                 .find(|v| v["name"] == "v1alpha1")
@@ -63,6 +70,8 @@ async fn cluster_with_only_v1alpha1_crds_works() -> anyhow::Result<()> {
         .await?;
     east.wait_import("echo").await?;
     let old = Kind::new("multicluster.x-k8s.io", "v1alpha1", "ServiceImport");
-    west.objects.wait_until(old, (DEMO, "echo"), TIMEOUT, |found| found.map(|_| ())).await?;
+    west.objects
+        .wait_until(old, (DEMO, "echo"), TIMEOUT, |found| found.map(|_| ()))
+        .await?;
     federation.stop().await
 }

@@ -10,8 +10,13 @@ use super::cluster::KubeCluster;
 use super::federation::{DEMO, KubeFederation, TIMEOUT};
 
 /// Resources that an agent writes for a new export.
-const EXPORT_RESOURCES: [&str; 5] =
-    ["services", "endpointslices", "serviceimports", "serviceexports", "events"];
+const EXPORT_RESOURCES: [&str; 5] = [
+    "services",
+    "endpointslices",
+    "serviceimports",
+    "serviceexports",
+    "events",
+];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_writes_nothing_while_nothing_changes() -> anyhow::Result<()> {
@@ -20,7 +25,10 @@ async fn agent_writes_nothing_while_nothing_changes() -> anyhow::Result<()> {
     for cluster in [east, west] {
         cluster.create_gateway_pod().await?;
     }
-    let views = [federation.saved_view(east).await?, federation.saved_view(west).await?];
+    let views = [
+        federation.saved_view(east).await?,
+        federation.saved_view(west).await?,
+    ];
     for name in ["one", "two", "three"] {
         west.create_service(name).await?;
         export_completely(&federation, name).await?;
@@ -42,11 +50,21 @@ async fn agent_writes_nothing_while_nothing_changes() -> anyhow::Result<()> {
         let needless = |event: &AuditEvent| {
             let object = event.object_ref.clone().unwrap_or_default();
             event.user.username == "agent"
-                && (names.contains(&object.name) || !EXPORT_RESOURCES.contains(&object.resource.as_str()))
+                && (names.contains(&object.name)
+                    || !EXPORT_RESOURCES.contains(&object.resource.as_str()))
         };
         let writes = cluster.api.audit_writes(mark)?;
-        let needless: Vec<String> = writes.iter().filter(|w| needless(w)).map(AuditEvent::brief).collect();
-        assert_eq!(needless, Vec::<String>::new(), "the agent of {} wrote unchanged objects", cluster.lab.id);
+        let needless: Vec<String> = writes
+            .iter()
+            .filter(|w| needless(w))
+            .map(AuditEvent::brief)
+            .collect();
+        assert_eq!(
+            needless,
+            Vec::<String>::new(),
+            "the agent of {} wrote unchanged objects",
+            cluster.lab.id
+        );
     }
     federation.stop().await
 }
@@ -60,16 +78,24 @@ async fn export_completely(federation: &KubeFederation, name: &str) -> anyhow::R
     for cluster in [east, west] {
         // The agent writes this field when the API server has published the schema of the CRD, after some seconds.
         let written = |import: Option<&Value>| {
-            let import = import.filter(|import| import["status"]["endpointSliceObjects"] == "Present")?;
+            let import =
+                import.filter(|import| import["status"]["endpointSliceObjects"] == "Present")?;
             Some(import["spec"]["ips"][0].clone())
         };
-        let vip = cluster.objects.wait_until(Kind::SERVICE_IMPORT, (DEMO, name), TIMEOUT, written).await?;
-        cluster.wait_derived_service(vip.as_str().unwrap_or_default(), name).await?;
+        let vip = cluster
+            .objects
+            .wait_until(Kind::SERVICE_IMPORT, (DEMO, name), TIMEOUT, written)
+            .await?;
+        cluster
+            .wait_derived_service(vip.as_str().unwrap_or_default(), name)
+            .await?;
         let idle = |status: &Value| {
             let controller = &status["kubernetes"]["controller"]["status"];
             controller["pending"] == 0 && controller["in_flight"] == 0
         };
-        federation.wait_status(cluster, "the controller to be idle", idle).await?;
+        federation
+            .wait_status(cluster, "the controller to be idle", idle)
+            .await?;
     }
     Ok(())
 }
@@ -77,7 +103,12 @@ async fn export_completely(federation: &KubeFederation, name: &str) -> anyhow::R
 /// Names of all objects that the agent may have written.
 async fn written_names(cluster: &KubeCluster) -> anyhow::Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
-    for kind in [Kind::SERVICE, Kind::ENDPOINT_SLICE, Kind::SERVICE_IMPORT, Kind::SERVICE_EXPORT] {
+    for kind in [
+        Kind::SERVICE,
+        Kind::ENDPOINT_SLICE,
+        Kind::SERVICE_IMPORT,
+        Kind::SERVICE_EXPORT,
+    ] {
         for object in cluster.objects.list(kind, DEMO, "").await? {
             names.extend(object["metadata"]["name"].as_str().map(str::to_owned));
         }

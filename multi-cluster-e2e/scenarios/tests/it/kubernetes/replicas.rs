@@ -21,7 +21,11 @@ impl Replicas {
     /// Both replicas start together, and find no identity.
     async fn start(federation: KubeFederation) -> anyhow::Result<Self> {
         federation.launch_agent(federation.west())?;
-        let mut replicas = Self { federation, running: Vec::new(), started: 0 };
+        let mut replicas = Self {
+            federation,
+            running: Vec::new(),
+            started: 0,
+        };
         replicas.add()?;
         replicas.add()?;
         Ok(replicas)
@@ -30,7 +34,11 @@ impl Replicas {
     fn add(&mut self) -> anyhow::Result<()> {
         self.started += 1;
         let name = format!("replica-{}", self.started);
-        self.running.push((name.clone(), self.federation.launch_replica(self.federation.east(), &name)?));
+        self.running.push((
+            name.clone(),
+            self.federation
+                .launch_replica(self.federation.east(), &name)?,
+        ));
         Ok(())
     }
 
@@ -42,7 +50,11 @@ impl Replicas {
     ) -> anyhow::Result<Vec<C::Value>> {
         let mut found = Vec::new();
         for (name, http) in &self.running {
-            found.push(self.federation.wait_status_of((name, *http), what, &find).await?);
+            found.push(
+                self.federation
+                    .wait_status_of((name, *http), what, &find)
+                    .await?,
+            );
         }
         Ok(found)
     }
@@ -50,11 +62,21 @@ impl Replicas {
     /// Waits until all replicas reach a running leader, and returns its index.
     async fn leader(&self) -> anyhow::Result<usize> {
         let index = |status: &Value| {
-            let index = self.running.iter().position(|(name, _)| status["replica"]["leader"] == *name);
-            if status["replica"]["reaches_leader"] == true { index } else { None }
+            let index = self
+                .running
+                .iter()
+                .position(|(name, _)| status["replica"]["leader"] == *name);
+            if status["replica"]["reaches_leader"] == true {
+                index
+            } else {
+                None
+            }
         };
         let leaders = self.wait_all("a leader", index).await?;
-        assert!(leaders.iter().all(|leader| *leader == leaders[0]), "{leaders:?}");
+        assert!(
+            leaders.iter().all(|leader| *leader == leaders[0]),
+            "{leaders:?}"
+        );
         Ok(leaders[0])
     }
 
@@ -67,7 +89,9 @@ impl Replicas {
     /// The instance id and the signing CA, which all replicas must have in common.
     async fn identity(&self) -> anyhow::Result<Value> {
         let mut all = self
-            .wait_all("an identity", |status| Some(json!([status["instance"], status["trust"]["signs"]])))
+            .wait_all("an identity", |status| {
+                Some(json!([status["instance"], status["trust"]["signs"]]))
+            })
             .await?;
         all.dedup();
         assert_eq!(all.len(), 1, "{all:?}");
@@ -77,7 +101,8 @@ impl Replicas {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_take_over_and_start_without_federation_servers() -> anyhow::Result<()> {
-    let mut replicas = Replicas::start(KubeFederation::without_agents(Crds::Installed).await?).await?;
+    let mut replicas =
+        Replicas::start(KubeFederation::without_agents(Crds::Installed).await?).await?;
     let identity = replicas.identity().await?;
     for (service, is_killed) in [("first", false), ("second", true)] {
         replicas.replace_leader(is_killed).await?;
@@ -87,7 +112,11 @@ async fn replicas_take_over_and_start_without_federation_servers() -> anyhow::Re
         west.wait_import(service).await?;
         east.wait_condition(service, "Ready", "True").await?;
     }
-    let has_imports = |status: &Value| status["imports"].as_array().is_some_and(|imports| imports.len() == 2);
+    let has_imports = |status: &Value| {
+        status["imports"]
+            .as_array()
+            .is_some_and(|imports| imports.len() == 2)
+    };
     replicas.wait_all("both imports", has_imports).await?;
 
     replicas.federation.kill_server().await?;
@@ -99,14 +128,19 @@ async fn replicas_take_over_and_start_without_federation_servers() -> anyhow::Re
     for (name, http) in &replicas.running {
         replicas.federation.wait_ready(name, *http).await?;
     }
-    replicas.wait_all("the stored imports", |status| status["imports"][0]["service"] == "demo/first").await?;
+    replicas
+        .wait_all("the stored imports", |status| {
+            status["imports"][0]["service"] == "demo/first"
+        })
+        .await?;
     assert_eq!(replicas.identity().await?, identity);
     replicas.federation.stop().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ca_rotation_continues_with_each_new_leader() -> anyhow::Result<()> {
-    let mut replicas = Replicas::start(KubeFederation::without_agents(Crds::Installed).await?).await?;
+    let mut replicas =
+        Replicas::start(KubeFederation::without_agents(Crds::Installed).await?).await?;
     replicas
         .federation
         .wait_status(replicas.federation.west(), "a view", |status| {
@@ -116,21 +150,32 @@ async fn ca_rotation_continues_with_each_new_leader() -> anyhow::Result<()> {
     replicas.federation.east().create_service("echo").await?;
     replicas.federation.east().export("echo").await?;
     replicas.federation.west().wait_import("echo").await?;
-    let request = RotateRequest { cluster: "east".to_owned(), without: Vec::new() };
+    let request = RotateRequest {
+        cluster: "east".to_owned(),
+        without: Vec::new(),
+    };
     replicas.federation.operator()?.rotate(&request).await?;
     let incoming = replicas
-        .wait_all("the next CA", |status| status["trust"]["incoming"].as_str().map(str::to_owned))
+        .wait_all("the next CA", |status| {
+            status["trust"]["incoming"].as_str().map(str::to_owned)
+        })
         .await?;
     assert_eq!(incoming[0], incoming[1]);
     // A new leader confirms the steps up to this one in a row.
     replicas.replace_leader(false).await?;
-    replicas.wait_all("the step retiring", |status| status["trust"]["rotation"] == "retiring").await?;
+    replicas
+        .wait_all("the step retiring", |status| {
+            status["trust"]["rotation"] == "retiring"
+        })
+        .await?;
     replicas.replace_leader(false).await?;
     let is_finished = |status: &Value| {
         let trust = &status["trust"];
         trust["incoming"].is_null() && trust["signs"] == incoming[0]
     };
-    replicas.wait_all("the end of the rotation", is_finished).await?;
+    replicas
+        .wait_all("the end of the rotation", is_finished)
+        .await?;
     replicas.federation.stop().await
 }
 
@@ -138,8 +183,7 @@ async fn ca_rotation_continues_with_each_new_leader() -> anyhow::Result<()> {
 async fn no_replica_leads_beside_an_earlier_release_and_the_leader_outlasts_the_api_server()
 -> anyhow::Result<()> {
     let federation = KubeFederation::without_agents(Crds::Installed).await?;
-    let metadata =
-        json!({"namespace": SYSTEM, "name": "old", "labels": {"app.kubernetes.io/name": "isthmus-agent"}});
+    let metadata = json!({"namespace": SYSTEM, "name": "old", "labels": {"app.kubernetes.io/name": "isthmus-agent"}});
     let spec = json!({"containers": [{"name": "agent", "image": "isthmus"}]});
     federation.east().objects.apply(json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"namespace": SYSTEM, "name": "default"}})).await?;
     federation
@@ -149,28 +193,46 @@ async fn no_replica_leads_beside_an_earlier_release_and_the_leader_outlasts_the_
         .await?;
     let replicas = Replicas::start(federation).await?;
     let east = replicas.federation.east();
-    replicas.wait_all("the objects", |status| status["source"]["loaded"] == true).await?;
+    replicas
+        .wait_all("the objects", |status| status["source"]["loaded"] == true)
+        .await?;
     east.create_service("echo").await?;
     east.export("echo").await?;
-    replicas.wait_all("the export", |status| status["exports"].get(0).map(drop)).await?;
+    replicas
+        .wait_all("the export", |status| status["exports"].get(0).map(drop))
+        .await?;
     let leases = Kind::new("coordination.k8s.io", "v1", "Lease");
     assert!(east.objects.list(leases, SYSTEM, "").await?.is_empty());
     east.objects.delete(Kind::POD, SYSTEM, "old").await?;
-    east.objects.wait_until(leases, (SYSTEM, "isthmus-agent"), TIMEOUT, |lease| lease.map(drop)).await?;
+    east.objects
+        .wait_until(leases, (SYSTEM, "isthmus-agent"), TIMEOUT, |lease| {
+            lease.map(drop)
+        })
+        .await?;
     east.wait_condition("echo", "Ready", "True").await?;
 
     let (name, http) = &replicas.running[replicas.leader().await?];
     east.api.stop_api().await?;
     let unconfirmed = |status: &Value| {
         let until = status["upstream"]["lease"]["until_unix_millis"].as_u64();
-        if status["replica"]["role"] == "unconfirmed_leader" { until } else { None }
+        if status["replica"]["role"] == "unconfirmed_leader" {
+            until
+        } else {
+            None
+        }
     };
-    let until =
-        replicas.federation.wait_status_of((name, *http), "the end of its writes", unconfirmed).await?;
+    let until = replicas
+        .federation
+        .wait_status_of((name, *http), "the end of its writes", unconfirmed)
+        .await?;
     let is_renewed = |status: &Value| unconfirmed(status).filter(|next| *next > until);
     replicas
         .federation
-        .wait_status_of((name, *http), "a renewal at the federation server", is_renewed)
+        .wait_status_of(
+            (name, *http),
+            "a renewal at the federation server",
+            is_renewed,
+        )
         .await?;
     east.api.start_api().await?;
     east.create_service("later").await?;

@@ -17,11 +17,18 @@ async fn imports_survive_server_loss_and_agent_restart() -> anyhow::Result<()> {
 
     federation.kill_server().await?;
     federation.kill_agent(east).await?;
-    east.objects.delete(Kind::SERVICE_IMPORT, DEMO, "echo").await?;
+    east.objects
+        .delete(Kind::SERVICE_IMPORT, DEMO, "echo")
+        .await?;
     east.wait_deleted(Kind::SERVICE_IMPORT, "echo").await?;
     federation.start_agent(east)?;
-    let restored =
-        |found: Option<&Value>| found.filter(|i| i["spec"]["ips"] == import["spec"]["ips"]).map(|_| ());
-    east.objects.wait_until(Kind::SERVICE_IMPORT, (DEMO, "echo"), TIMEOUT, restored).await?;
+    let restored = |found: Option<&Value>| {
+        found
+            .filter(|i| i["spec"]["ips"] == import["spec"]["ips"])
+            .map(|_| ())
+    };
+    east.objects
+        .wait_until(Kind::SERVICE_IMPORT, (DEMO, "echo"), TIMEOUT, restored)
+        .await?;
     federation.stop().await
 }

@@ -65,23 +65,35 @@ pub(crate) fn rules() -> anyhow::Result<Vec<Rule>> {
     for path in list("deploy/alerts", "yaml")? {
         let file: RuleFile = read(&path)?;
         for group in file.groups {
-            rules.extend(group.rules.into_iter().map(|rule| Rule { group: group.name.clone(), ..rule }));
+            rules.extend(group.rules.into_iter().map(|rule| Rule {
+                group: group.name.clone(),
+                ..rule
+            }));
         }
     }
     Ok(rules)
 }
 
 fn promtool(args: &[&str], directory: &str) -> anyhow::Result<()> {
-    let output =
-        Command::new(Binaries::prometheus("promtool")?).args(args).args(list(directory, "yaml")?).output()?;
+    let output = Command::new(Binaries::prometheus("promtool")?)
+        .args(args)
+        .args(list(directory, "yaml")?)
+        .output()?;
     let text = [output.stdout, output.stderr].concat();
-    ensure!(output.status.success(), "promtool {args:?}: {}", String::from_utf8_lossy(&text));
+    ensure!(
+        output.status.success(),
+        "promtool {args:?}: {}",
+        String::from_utf8_lossy(&text)
+    );
     Ok(())
 }
 
 #[test]
 fn every_alert_fires_and_clears() -> anyhow::Result<()> {
-    promtool(&["check", "rules", "--lint=all", "--lint-fatal"], "deploy/alerts")?;
+    promtool(
+        &["check", "rules", "--lint=all", "--lint-fatal"],
+        "deploy/alerts",
+    )?;
     promtool(&["test", "rules"], "deploy/alerts/tests")?;
 
     // For each alert, whether it fired and then cleared in the same test.
@@ -91,7 +103,9 @@ fn every_alert_fires_and_clears() -> anyhow::Result<()> {
             let mut fired: BTreeMap<String, bool> = BTreeMap::new();
             for expectation in test.alert_rule_test {
                 let fires = !expectation.exp_alerts.is_empty();
-                let fired_before = fired.insert(expectation.alertname.clone(), fires).unwrap_or(false);
+                let fired_before = fired
+                    .insert(expectation.alertname.clone(), fires)
+                    .unwrap_or(false);
                 *tested.entry(expectation.alertname).or_default() |= fired_before && !fires;
             }
         }
@@ -101,22 +115,42 @@ fn every_alert_fires_and_clears() -> anyhow::Result<()> {
         .filter_map(|rule| rule.alert)
         .filter(|alert| tested.get(alert) != Some(&true))
         .collect();
-    assert!(untested.is_empty(), "no test makes these alerts fire and clear: {untested:?}");
+    assert!(
+        untested.is_empty(),
+        "no test makes these alerts fire and clear: {untested:?}"
+    );
     Ok(())
 }
 
 #[test]
 fn every_alert_has_a_severity_and_a_runbook() -> anyhow::Result<()> {
-    let alerts: Vec<Rule> = rules()?.into_iter().filter(|rule| rule.alert.is_some()).collect();
+    let alerts: Vec<Rule> = rules()?
+        .into_iter()
+        .filter(|rule| rule.alert.is_some())
+        .collect();
     assert!(alerts.len() >= 8, "{alerts:?}");
     for rule in alerts {
         let severity = rule.labels.get("severity").map(String::as_str);
-        assert!(matches!(severity, Some("info" | "warning" | "critical")), "{rule:?}");
-        let annotation = |name: &str| rule.annotations.get(name).map(String::as_str).unwrap_or_default();
-        assert!(!annotation("summary").is_empty() && annotation("description").len() > 60, "{rule:?}");
+        assert!(
+            matches!(severity, Some("info" | "warning" | "critical")),
+            "{rule:?}"
+        );
+        let annotation = |name: &str| {
+            rule.annotations
+                .get(name)
+                .map(String::as_str)
+                .unwrap_or_default()
+        };
+        assert!(
+            !annotation("summary").is_empty() && annotation("description").len() > 60,
+            "{rule:?}"
+        );
         let page = std::fs::read_to_string(root(annotation("runbook")))?;
         let name = rule.alert.as_deref().unwrap_or_default();
-        assert!(annotation("runbook").starts_with("docs/runbooks/") && page.contains(name), "{rule:?}");
+        assert!(
+            annotation("runbook").starts_with("docs/runbooks/") && page.contains(name),
+            "{rule:?}"
+        );
     }
     Ok(())
 }

@@ -33,7 +33,10 @@ impl Component {
                 }
                 Ok(())
             }
-            Self::Link([from, to]) => lab.wan()?.change([from, to], &LinkChange::CutOneWay).map(drop),
+            Self::Link([from, to]) => lab
+                .wan()?
+                .change([from, to], &LinkChange::CutOneWay)
+                .map(drop),
         }
     }
 
@@ -125,30 +128,55 @@ enum View {
     Alerts,
 }
 
-const VIEWS: [View; 5] = [View::Status, View::Explain, View::Dashboard, View::Metrics, View::Alerts];
+const VIEWS: [View; 5] = [
+    View::Status,
+    View::Explain,
+    View::Dashboard,
+    View::Metrics,
+    View::Alerts,
+];
 
 impl View {
     /// Whether the view shows the fault.
-    async fn shows(self, fault: &Fault, lab: &Lab, prometheus: &Prometheus<'_>) -> anyhow::Result<bool> {
+    async fn shows(
+        self,
+        fault: &Fault,
+        lab: &Lab,
+        prometheus: &Prometheus<'_>,
+    ) -> anyhow::Result<bool> {
         let http = lab.topology().servers.first().context("no server")?.http;
         let has_problem = |problems: &[Value], field: &str| {
-            let codes = problems.iter().flat_map(|problem| [&problem[field], &problem["cause"]]);
-            codes.filter_map(Value::as_str).any(|code| fault.problems.contains(&code))
+            let codes = problems
+                .iter()
+                .flat_map(|problem| [&problem[field], &problem["cause"]]);
+            codes
+                .filter_map(Value::as_str)
+                .any(|code| fault.problems.contains(&code))
         };
         Ok(match self {
             Self::Status => {
                 let status = run_isthmus(lab, &["status", "-o", "json"]).await?;
-                has_problem(array(&serde_json::from_str(&status.stdout)?, "/problems"), "problem")
+                has_problem(
+                    array(&serde_json::from_str(&status.stdout)?, "/problems"),
+                    "problem",
+                )
             }
             Self::Explain => {
                 let (from, service, health) = fault.calls;
                 let args = ["explain", service, "--from", from, "-o", "json"];
-                let explained: Value = serde_json::from_str(&run_isthmus(lab, &args).await?.stdout)?;
+                let explained: Value =
+                    serde_json::from_str(&run_isthmus(lab, &args).await?.stdout)?;
                 explained["health"] == health
             }
             Self::Dashboard => {
-                let overview = lab.observer().get(http, "/dashboard/api/v1/overview").await?;
-                has_problem(array(&serde_json::from_str(&overview)?, "/problems"), "code")
+                let overview = lab
+                    .observer()
+                    .get(http, "/dashboard/api/v1/overview")
+                    .await?;
+                has_problem(
+                    array(&serde_json::from_str(&overview)?, "/problems"),
+                    "code",
+                )
             }
             Self::Metrics => {
                 let metrics = lab.observer().get(http, "/metrics").await?;
@@ -185,9 +213,18 @@ async fn all_views_show_the_same_problem() -> anyhow::Result<()> {
         wait_healthy(&lab).await?;
         let alert_cleared = || async {
             let fires = View::Alerts.shows(fault, &lab, &prometheus).await?;
-            Ok(if fires { Condition::NotMet(fault.alert.to_owned()) } else { Condition::Met(()) })
+            Ok(if fires {
+                Condition::NotMet(fault.alert.to_owned())
+            } else {
+                Condition::Met(())
+            })
         };
-        wait_until("the alert of an earlier fault to clear", TIMEOUT, alert_cleared).await?;
+        wait_until(
+            "the alert of an earlier fault to clear",
+            TIMEOUT,
+            alert_cleared,
+        )
+        .await?;
         let started = Instant::now();
         fault.stopped.stop(&lab).await.with_context(|| fault.name)?;
         write!(table, "{:<24}", fault.name)?;
@@ -195,7 +232,9 @@ async fn all_views_show_the_same_problem() -> anyhow::Result<()> {
         let mut seconds = VIEWS.map(|_| 0.0);
         while !open.is_empty() {
             // Calls reveal a failed endpoint, and show that earlier failures are over.
-            let _answered = lab.curl("east", "http://echo.demo.svc.clusterset.local:8080/").await;
+            let _answered = lab
+                .curl("east", "http://echo.demo.svc.clusterset.local:8080/")
+                .await;
             for (view, seconds) in VIEWS.iter().zip(&mut seconds) {
                 if open.contains(view) && view.shows(fault, &lab, &prometheus).await? {
                     open.retain(|other| other != view);
@@ -206,14 +245,21 @@ async fn all_views_show_the_same_problem() -> anyhow::Result<()> {
                 let (from, service, _) = fault.calls;
                 let explained = run_isthmus(&lab, &["explain", service, "--from", from]).await?;
                 let check = run_isthmus(&lab, &["check"]).await?;
-                bail!("{}: {open:?} do not show the fault\n{explained}\n{check}\n{table}", fault.name);
+                bail!(
+                    "{}: {open:?} do not show the fault\n{explained}\n{check}\n{table}",
+                    fault.name
+                );
             }
         }
         for (view, seconds) in VIEWS.iter().zip(seconds) {
             write!(table, "  {view:?} {seconds:.1}")?;
         }
         table.push('\n');
-        fault.stopped.start(&lab).await.with_context(|| fault.name)?;
+        fault
+            .stopped
+            .start(&lab)
+            .await
+            .with_context(|| fault.name)?;
     }
     println!("{table}");
     lab.down().await
@@ -222,9 +268,17 @@ async fn all_views_show_the_same_problem() -> anyhow::Result<()> {
 /// Waits until `isthmus check` finds no problem.
 async fn wait_healthy(lab: &Lab) -> anyhow::Result<()> {
     let check = || async {
-        let _answered = lab.curl("east", "http://echo.demo.svc.clusterset.local:8080/").await;
+        let _answered = lab
+            .curl("east", "http://echo.demo.svc.clusterset.local:8080/")
+            .await;
         let output = run_isthmus(lab, &["check"]).await?;
-        Ok(if output.code == Some(0) { Condition::Met(()) } else { Condition::NotMet(output.to_string()) })
+        Ok(if output.code == Some(0) {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(output.to_string())
+        })
     };
-    wait_until("isthmus check to find no problem", 3 * TIMEOUT, check).await.map(drop)
+    wait_until("isthmus check to find no problem", 3 * TIMEOUT, check)
+        .await
+        .map(drop)
 }

@@ -33,7 +33,13 @@ impl<'a> Prometheus<'a> {
         for path in list("deploy/alerts", "yaml")? {
             std::fs::copy(&path, rules.join(path.file_name().context("no name")?))?;
         }
-        let ip = lab.topology().servers.first().context("a lab without servers")?.http.ip();
+        let ip = lab
+            .topology()
+            .servers
+            .first()
+            .context("a lab without servers")?
+            .http
+            .ip();
         let address = Ports::new(PortChoice::Random).pick(ip, 9090)?;
         let data = config.with_file_name("prometheus");
         let args = [
@@ -41,16 +47,36 @@ impl<'a> Prometheus<'a> {
             format!("--storage.tsdb.path={}", data.display()),
             format!("--web.listen-address={address}"),
         ];
-        lab.launch(NAME, Binaries::prometheus(NAME)?, args.map(Into::into).into())?;
-        let check = || async { Ok(Condition::from_result(lab.observer().get(address, "/-/ready").await)) };
-        wait_until("Prometheus to be ready", TIMEOUT, check).await.with_context(|| lab.log_tail(NAME))?;
+        lab.launch(
+            NAME,
+            Binaries::prometheus(NAME)?,
+            args.map(Into::into).into(),
+        )?;
+        let check = || async {
+            Ok(Condition::from_result(
+                lab.observer().get(address, "/-/ready").await,
+            ))
+        };
+        wait_until("Prometheus to be ready", TIMEOUT, check)
+            .await
+            .with_context(|| lab.log_tail(NAME))?;
         Ok(Self { lab, address })
     }
 
     /// Sends a request to the HTTP API and returns `data` of the response.
-    pub(crate) async fn get(&self, path: &str, parameters: &[(&str, &str)]) -> anyhow::Result<Value> {
-        let parameters = Serializer::new(String::new()).extend_pairs(parameters).finish();
-        let response = self.lab.observer().get(self.address, &format!("/api/v1/{path}?{parameters}")).await?;
+    pub(crate) async fn get(
+        &self,
+        path: &str,
+        parameters: &[(&str, &str)],
+    ) -> anyhow::Result<Value> {
+        let parameters = Serializer::new(String::new())
+            .extend_pairs(parameters)
+            .finish();
+        let response = self
+            .lab
+            .observer()
+            .get(self.address, &format!("/api/v1/{path}?{parameters}"))
+            .await?;
         let mut response: Value = serde_json::from_str(&response)?;
         ensure!(response["status"] == "success", "{response}");
         Ok(response["data"].take())
@@ -60,10 +86,24 @@ impl<'a> Prometheus<'a> {
     pub(crate) async fn wait_data(&self, query: &Query, timeout: Duration) -> anyhow::Result<()> {
         let check = || async {
             let data = self.get("query", &[("query", &query.text)]).await?;
-            let number = |sample: &Value| text(sample, "/value/1").parse::<f64>().is_ok_and(f64::is_finite);
+            let number = |sample: &Value| {
+                text(sample, "/value/1")
+                    .parse::<f64>()
+                    .is_ok_and(f64::is_finite)
+            };
             let has_number = array(&data, "/result").iter().any(number);
-            Ok(if has_number { Condition::Met(()) } else { Condition::NotMet(data.to_string()) })
+            Ok(if has_number {
+                Condition::Met(())
+            } else {
+                Condition::NotMet(data.to_string())
+            })
         };
-        wait_until(&format!("data for {}: {}", query.origin, query.text), timeout, check).await.map(drop)
+        wait_until(
+            &format!("data for {}: {}", query.origin, query.text),
+            timeout,
+            check,
+        )
+        .await
+        .map(drop)
     }
 }

@@ -80,23 +80,32 @@ fn problem_codes() -> anyhow::Result<BTreeSet<String>> {
 #[test]
 fn every_problem_has_a_row_in_the_runbook() -> anyhow::Result<()> {
     let page = std::fs::read_to_string(root("docs/runbooks/problems.md"))?;
-    let first_cells = page.lines().filter_map(|line| line.strip_prefix('|')?.split('|').next());
-    let listed: BTreeSet<String> =
-        first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).map(str::to_owned).collect();
+    let first_cells = page
+        .lines()
+        .filter_map(|line| line.strip_prefix('|')?.split('|').next());
+    let listed: BTreeSet<String> = first_cells
+        .flat_map(|cell| cell.split('`').skip(1).step_by(2))
+        .map(str::to_owned)
+        .collect();
     let codes = problem_codes()?;
     assert!(codes.len() > 30, "only {codes:?} were found");
     let different: Vec<&String> = codes.symmetric_difference(&listed).collect();
-    assert!(different.is_empty(), "either the health model or problems.md lacks {different:?}");
+    assert!(
+        different.is_empty(),
+        "either the health model or problems.md lacks {different:?}"
+    );
     Ok(())
 }
 
 #[test]
 fn commands_are_found_in_blocks_and_in_text() {
-    let page =
-        "Ask `isthmus status`, not `kubectl get`.\n```\nisthmus drain west \\\n  --over 5m   # slowly\n```\n";
+    let page = "Ask `isthmus status`, not `kubectl get`.\n```\nisthmus drain west \\\n  --over 5m   # slowly\n```\n";
     let found = commands(page);
     assert_eq!(found.len(), 2);
-    assert_eq!(split_args(&found[1]), ["isthmus", "drain", "west", "--over", "5m"]);
+    assert_eq!(
+        split_args(&found[1]),
+        ["isthmus", "drain", "west", "--over", "5m"]
+    );
     assert_eq!(
         split_args("isthmus failover simulate 'down(west), x' | cat"),
         ["isthmus", "failover", "simulate", "down(west), x"]

@@ -15,22 +15,39 @@ const HOST: &str = "echo.demo.svc.clusterset.local:8080";
 
 async fn page(lab: &Lab, path: &str) -> anyhow::Result<Value> {
     let http = lab.topology().servers.first().context("no server")?.http;
-    Ok(lab.observer().get(http, &format!("/dashboard/api/v1/{path}")).await?.parse()?)
+    Ok(lab
+        .observer()
+        .get(http, &format!("/dashboard/api/v1/{path}"))
+        .await?
+        .parse()?)
 }
 
 async fn cli(lab: &Lab, arguments: &[&str]) -> anyhow::Result<Value> {
-    Ok(run_isthmus(lab, &[arguments, &["-o", "json"]].concat()).await?.stdout.parse()?)
+    Ok(run_isthmus(lab, &[arguments, &["-o", "json"]].concat())
+        .await?
+        .stdout
+        .parse()?)
 }
 
 /// The first element of a list that has this value.
 fn find<'a>(page: &'a Value, list: &str, field: &str, value: &str) -> &'a Value {
-    array(page, list).iter().find(|row| row[field] == value).unwrap_or(&Value::Null)
+    array(page, list)
+        .iter()
+        .find(|row| row[field] == value)
+        .unwrap_or(&Value::Null)
 }
 
-async fn wait_for(what: &str, check: impl AsyncFn() -> anyhow::Result<(bool, Value)>) -> anyhow::Result<()> {
+async fn wait_for(
+    what: &str,
+    check: impl AsyncFn() -> anyhow::Result<(bool, Value)>,
+) -> anyhow::Result<()> {
     let condition = || async {
         let (is_met, seen) = check().await?;
-        Ok(if is_met { Condition::Met(()) } else { Condition::NotMet(seen.to_string()) })
+        Ok(if is_met {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(seen.to_string())
+        })
     };
     wait_until(what, 3 * TIMEOUT, condition).await.map(drop)
 }
@@ -46,33 +63,57 @@ async fn pages_and_cli_show_the_same_numbers() -> anyhow::Result<()> {
         ..LabSpec::default()
     })
     .await?;
-    let mut envoy =
-        Connection::open(lab.cluster("east")?.envoy.as_ref().context("no Envoy")?.outbound).await?;
+    let mut envoy = Connection::open(
+        lab.cluster("east")?
+            .envoy
+            .as_ref()
+            .context("no Envoy")?
+            .outbound,
+    )
+    .await?;
     for _ in 0..85 {
         envoy.get(HOST, TIMEOUT).await?;
         lab.curl("east", &format!("http://{HOST}/")).await?;
     }
-    wait_for("the calls through Envoy and the gateway to have one rate", async || {
-        let top = cli(&lab, &["top", "services", "--cluster", "east"]).await?;
-        let echo = &find(&top, "/rows", "name", "echo")["inbound"];
-        let rates = json!([
-            echo["per_minute"],
-            find(
-                &cli(&lab, &["traffic", "demo/echo", "--from", "east"]).await?,
-                "/calls",
-                "served_by",
-                "west"
-            )["per_minute"],
-            find(&page(&lab, "graph?cluster=east").await?, "/nodes", "name", "echo")["inbound"]["per_minute"],
-            find(&page(&lab, "services/demo/echo").await?, "/calls", "from", "east")["per_minute"],
-            find(&page(&lab, "map").await?, "/flows", "from", "east")["calls"],
-            page(&lab, "latency").await?["calls"][0][1]["per_minute"],
-        ]);
-        let rounded = |rate: &Value| rate.as_f64().map(f64::round);
-        let agree = array(&rates, "").iter().all(|rate| rounded(rate) == rounded(&rates[0]));
-        // The lab makes calls too while it starts.
-        Ok((agree && echo["total"].as_u64() >= Some(170), json!([echo, rates])))
-    })
+    wait_for(
+        "the calls through Envoy and the gateway to have one rate",
+        async || {
+            let top = cli(&lab, &["top", "services", "--cluster", "east"]).await?;
+            let echo = &find(&top, "/rows", "name", "echo")["inbound"];
+            let rates = json!([
+                echo["per_minute"],
+                find(
+                    &cli(&lab, &["traffic", "demo/echo", "--from", "east"]).await?,
+                    "/calls",
+                    "served_by",
+                    "west"
+                )["per_minute"],
+                find(
+                    &page(&lab, "graph?cluster=east").await?,
+                    "/nodes",
+                    "name",
+                    "echo"
+                )["inbound"]["per_minute"],
+                find(
+                    &page(&lab, "services/demo/echo").await?,
+                    "/calls",
+                    "from",
+                    "east"
+                )["per_minute"],
+                find(&page(&lab, "map").await?, "/flows", "from", "east")["calls"],
+                page(&lab, "latency").await?["calls"][0][1]["per_minute"],
+            ]);
+            let rounded = |rate: &Value| rate.as_f64().map(f64::round);
+            let agree = array(&rates, "")
+                .iter()
+                .all(|rate| rounded(rate) == rounded(&rates[0]));
+            // The lab makes calls too while it starts.
+            Ok((
+                agree && echo["total"].as_u64() >= Some(170),
+                json!([echo, rates]),
+            ))
+        },
+    )
     .await?;
 
     lab.stop("west-gateway", true).await?;

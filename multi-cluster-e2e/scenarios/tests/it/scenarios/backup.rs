@@ -14,7 +14,10 @@ async fn federation_is_restored_from_a_backup_at_other_addresses() -> anyhow::Re
 
     let report = check(&history);
     assert_eq!(report.violations, []);
-    assert_eq!(report.counts.proposed, report.counts.acknowledged, "a write was not acknowledged");
+    assert_eq!(
+        report.counts.proposed, report.counts.acknowledged,
+        "a write was not acknowledged"
+    );
     assert!(after > before, "nothing was written to the new servers");
     Ok(())
 }
@@ -26,7 +29,10 @@ async fn replace_servers(federation: &mut Federation) -> anyhow::Result<(u64, u6
     federation.wait_for_write_after(start).await?;
     federation.settle().await?;
     let backup = federation.servers.directory().join("catalog.backup");
-    federation.servers.run_isthmus(&["snapshot", "save", &backup.display().to_string()]).await?;
+    federation
+        .servers
+        .run_isthmus(&["snapshot", "save", &backup.display().to_string()])
+        .await?;
     federation.replace_servers(&backup, &[4, 5, 6]).await?;
     let before = federation.recorder.acknowledged_revision();
     federation.resume_writes();

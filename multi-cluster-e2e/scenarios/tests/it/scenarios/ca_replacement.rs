@@ -11,8 +11,13 @@ use tokio::net::TcpStream;
 
 /// Number of open connections from other clusters at a gateway.
 async fn open_connections(lab: &Lab, cluster: &str) -> anyhow::Result<u64> {
-    let status = lab.observer().status(lab.cluster(cluster)?.gateway_http).await?;
-    status["connections"]["ingress"].as_u64().with_context(|| format!("no count in {status}"))
+    let status = lab
+        .observer()
+        .status(lab.cluster(cluster)?.gateway_http)
+        .await?;
+    status["connections"]["ingress"]
+        .as_u64()
+        .with_context(|| format!("no count in {status}"))
 }
 
 async fn wait_connections(lab: &Lab, expected: u64) -> anyhow::Result<()> {
@@ -24,7 +29,13 @@ async fn wait_connections(lab: &Lab, expected: u64) -> anyhow::Result<()> {
             Condition::NotMet(format!("{count} connections"))
         })
     };
-    wait_until(&format!("{expected} connections at the gateway of west"), TIMEOUT, check).await.map(drop)
+    wait_until(
+        &format!("{expected} connections at the gateway of west"),
+        TIMEOUT,
+        check,
+    )
+    .await
+    .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -32,10 +43,15 @@ async fn connections_close_when_the_ca_of_their_client_is_replaced() -> anyhow::
     let lab = start_small_lab().await?;
     assert_eq!(answering_cluster(&lab, "east", "echo").await?, "west");
     wait_connections(&lab, 0).await?;
-    let vips = lab.dig("east", "echo.demo.svc.clusterset.local", "A").await?.addresses();
+    let vips = lab
+        .dig("east", "echo.demo.svc.clusterset.local", "A")
+        .await?
+        .addresses();
     let mut connection = TcpStream::connect((vips[0], 8080)).await?;
     // An incomplete request keeps the connection open.
-    connection.write_all(b"GET / HTTP/1.1\r\nhost: echo\r\n").await?;
+    connection
+        .write_all(b"GET / HTTP/1.1\r\nhost: echo\r\n")
+        .await?;
     wait_connections(&lab, 1).await?;
 
     let east = lab.cluster("east")?;
@@ -48,7 +64,10 @@ async fn connections_close_when_the_ca_of_their_client_is_replaced() -> anyhow::
     let mut byte = [0];
     let closed = tokio::time::timeout(TIMEOUT, connection.read(&mut byte)).await;
     let closed = closed.context("the connection stays open")?;
-    assert!(matches!(closed, Ok(0) | Err(_)), "a response to an incomplete request");
+    assert!(
+        matches!(closed, Ok(0) | Err(_)),
+        "a response to an incomplete request"
+    );
     println!(
         "the connection was closed {} ms after the agent started with a new CA",
         start.elapsed().as_millis()

@@ -19,22 +19,44 @@ const HOST: &str = "echo.demo.svc.clusterset.local";
 
 /// Starts a lab with an Envoy in each cluster.
 async fn start_lab_with(trust: Trust) -> anyhow::Result<Arc<Lab>> {
-    start_lab(&["east", "west"], LabSpec { envoy: true, trust, ..LabSpec::default() }).await
+    start_lab(
+        &["east", "west"],
+        LabSpec {
+            envoy: true,
+            trust,
+            ..LabSpec::default()
+        },
+    )
+    .await
 }
 
 /// Starts requests from `east` to `west` through the gateway and through the Envoy.
 async fn start_load(lab: &Lab) -> anyhow::Result<[Load; 2]> {
     let vips = lab.dig("east", HOST, "A").await?.addresses();
-    let envoy = lab.cluster("east")?.envoy.as_ref().context("east has no Envoy")?;
-    let spec = |dial| LoadSpec { dial, host: format!("{HOST}:8080"), connections: 100, rate: 250 };
-    Ok([Load::start(spec((vips[0], 8080).into())).await?, Load::start(spec(envoy.outbound)).await?])
+    let envoy = lab
+        .cluster("east")?
+        .envoy
+        .as_ref()
+        .context("east has no Envoy")?;
+    let spec = |dial| LoadSpec {
+        dial,
+        host: format!("{HOST}:8080"),
+        connections: 100,
+        rate: 250,
+    };
+    Ok([
+        Load::start(spec((vips[0], 8080).into())).await?,
+        Load::start(spec(envoy.outbound)).await?,
+    ])
 }
 
 /// Id of the CA that signs certificates of a cluster.
 async fn signing_ca(lab: &Lab, cluster: &str) -> anyhow::Result<String> {
     let agent = lab.cluster(cluster)?.agent_http;
-    wait_status(lab, agent, "the signing CA", |status| status["trust"]["signs"].as_str().map(str::to_owned))
-        .await
+    wait_status(lab, agent, "the signing CA", |status| {
+        status["trust"]["signs"].as_str().map(str::to_owned)
+    })
+    .await
 }
 
 /// Waits until no rotation is in progress.
@@ -48,7 +70,11 @@ async fn wait_rotated(lab: &Lab) -> anyhow::Result<Duration> {
             Condition::NotMet(format!("{rotations:?}"))
         })
     };
-    Ok(wait_until("the rotation to finish", ROTATION_TIMEOUT, check).await?.1)
+    Ok(
+        wait_until("the rotation to finish", ROTATION_TIMEOUT, check)
+            .await?
+            .1,
+    )
 }
 
 /// Starts a rotation and aborts it when the new CA already signs. Returns the old CA.
@@ -59,12 +85,25 @@ async fn abort_rotation(lab: &Lab, cluster: &str) -> anyhow::Result<String> {
     let agent = lab.cluster(cluster)?.agent_http;
     for _ in 0..5 {
         let before = signing_ca(lab, cluster).await?;
-        operator.rotate(&RotateRequest { cluster: cluster.to_owned(), without: vec![] }).await?;
+        operator
+            .rotate(&RotateRequest {
+                cluster: cluster.to_owned(),
+                without: vec![],
+            })
+            .await?;
         wait_status(lab, agent, "the new CA to sign", |status| {
-            status["trust"]["signs"].as_str().filter(|signs| *signs != before).map(drop)
+            status["trust"]["signs"]
+                .as_str()
+                .filter(|signs| *signs != before)
+                .map(drop)
         })
         .await?;
-        match operator.abort_rotation(&AbortRotationRequest { cluster: cluster.to_owned() }).await {
+        match operator
+            .abort_rotation(&AbortRotationRequest {
+                cluster: cluster.to_owned(),
+            })
+            .await
+        {
             Ok(_) => return Ok(before),
             Err(error) if matches!(error.reason(), Some("rotation_too_far" | "no_rotation")) => {
                 wait_rotated(lab).await?
@@ -78,7 +117,13 @@ async fn abort_rotation(lab: &Lab, cluster: &str) -> anyhow::Result<String> {
 async fn assert_none_failed(loads: [Load; 2]) {
     let mut total = 0;
     for load in loads {
-        let LoadResult { answered, failed, dropped, errors, .. } = load.stop().await;
+        let LoadResult {
+            answered,
+            failed,
+            dropped,
+            errors,
+            ..
+        } = load.stop().await;
         assert_eq!((failed, dropped), (0, 0), "{errors:?}");
         total += answered;
     }
@@ -93,13 +138,22 @@ async fn rotating_cluster_cas_fails_no_request() -> anyhow::Result<()> {
     let operator = lab.operator()?;
     for cluster in ["west", "east"] {
         let before = signing_ca(&lab, cluster).await?;
-        let request = RotateRequest { cluster: cluster.to_owned(), without: vec![] };
+        let request = RotateRequest {
+            cluster: cluster.to_owned(),
+            without: vec![],
+        };
         operator.rotate(&request).await?;
-        println!("the CA of {cluster} was rotated after {:?}", wait_rotated(&lab).await?);
+        println!(
+            "the CA of {cluster} was rotated after {:?}",
+            wait_rotated(&lab).await?
+        );
         assert_ne!(signing_ca(&lab, cluster).await?, before);
     }
     let before = abort_rotation(&lab, "west").await?;
-    println!("west uses its old CA again after {:?}", wait_rotated(&lab).await?);
+    println!(
+        "west uses its old CA again after {:?}",
+        wait_rotated(&lab).await?
+    );
     assert_eq!(signing_ca(&lab, "west").await?, before);
     assert_none_failed(loads).await;
     lab.down().await
@@ -117,7 +171,10 @@ async fn replacing_the_shared_root_fails_no_request() -> anyhow::Result<()> {
         ca::issue_cluster_ca(lab.layout(), lab.topology(), cluster, &root)?;
         let agent = lab.cluster(cluster)?.agent_http;
         wait_status(&lab, agent, "the new CA to sign", |status| {
-            status["trust"]["signs"].as_str().filter(|signs| *signs != before).map(drop)
+            status["trust"]["signs"]
+                .as_str()
+                .filter(|signs| *signs != before)
+                .map(drop)
         })
         .await?;
         wait_rotated(&lab).await?;

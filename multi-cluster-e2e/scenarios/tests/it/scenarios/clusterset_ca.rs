@@ -19,7 +19,9 @@ fn membership_file(lab: &Lab, cluster: &str) -> PathBuf {
 }
 
 fn membership(lab: &Lab, cluster: &str) -> anyhow::Result<Value> {
-    Ok(serde_json::from_slice(&std::fs::read(membership_file(lab, cluster))?)?)
+    Ok(serde_json::from_slice(&std::fs::read(membership_file(
+        lab, cluster,
+    ))?)?)
 }
 
 /// Restarts the server with a CA that signs, and with one that is only trusted.
@@ -32,7 +34,10 @@ async fn restart_server(lab: &Lab, signing: &DomainCa, trusted: &DomainCa) -> an
     let file = lab.layout().server(server.id).join("server.toml");
     let mut config: toml::Table = std::fs::read_to_string(&file)?.parse()?;
     let ca = config["ca"].as_table_mut().context("no table [ca]")?;
-    ca.insert("trusted".to_owned(), directory.join("trusted.pem").display().to_string().into());
+    ca.insert(
+        "trusted".to_owned(),
+        directory.join("trusted.pem").display().to_string().into(),
+    );
     write_secret(&file, &toml::to_string(&config)?)?;
     lab.start(&server.name()).await?;
     lab.wait_ready(&server.name(), server.http).await.map(drop)
@@ -42,14 +47,17 @@ async fn restart_server(lab: &Lab, signing: &DomainCa, trusted: &DomainCa) -> an
 async fn wait_renewed(lab: &Lab, cas: &[&DomainCa]) -> anyhow::Result<()> {
     let expected: String = cas.iter().map(|ca| ca.cert_pem()).collect();
     let check = || async {
-        let has_cas = |cluster| membership(lab, cluster).is_ok_and(|found| found["bundle"] == expected);
+        let has_cas =
+            |cluster| membership(lab, cluster).is_ok_and(|found| found["bundle"] == expected);
         Ok(if has_cas("east") && has_cas("west") {
             Condition::Met(())
         } else {
             Condition::NotMet("other CAs".to_owned())
         })
     };
-    wait_until("the agents to renew their certificates", TIMEOUT, check).await.map(drop)
+    wait_until("the agents to renew their certificates", TIMEOUT, check)
+        .await
+        .map(drop)
 }
 
 /// Replaces the CA of the lab by `new`.
@@ -70,28 +78,48 @@ async fn return_after(lab: &Lab, ca: &DomainCa, ago: Duration) -> anyhow::Result
     lab.stop(&west.agent_name(), true).await?;
     let key = PrivateKey::generate()?;
     let lifetime = Lifetime::starting_at(SystemTime::now() - ago - DAY, DAY);
-    let chain = ca.issue(&csr::verify_csr(&key.csr()?.0)?, &agent_id(ca.domain(), &west.id), lifetime)?;
-    let (mut stored, (certificate, key)) = (membership(lab, "west")?, Identity::new(chain, &key)?.to_pem());
+    let chain = ca.issue(
+        &csr::verify_csr(&key.csr()?.0)?,
+        &agent_id(ca.domain(), &west.id),
+        lifetime,
+    )?;
+    let (mut stored, (certificate, key)) = (
+        membership(lab, "west")?,
+        Identity::new(chain, &key)?.to_pem(),
+    );
     (stored["certificate"], stored["key"]) = (certificate.into(), key.as_str().into());
     write_secret(&membership_file(lab, "west"), &stored.to_string())?;
     lab.start(&west.agent_name()).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn agent_returns_with_an_expired_certificate_of_a_rotated_ca_unless_it_is_revoked() -> anyhow::Result<()>
-{
+async fn agent_returns_with_an_expired_certificate_of_a_rotated_ca_unless_it_is_revoked()
+-> anyhow::Result<()> {
     let lab = start_small_lab().await?;
     let (clusterset, west) = (&lab.topology().clusterset, lab.cluster("west")?);
-    let ca = DomainCa::create(clusterset, Lifetime::starting_at(SystemTime::now() - 200 * DAY, 400 * DAY))?;
+    let ca = DomainCa::create(
+        clusterset,
+        Lifetime::starting_at(SystemTime::now() - 200 * DAY, 400 * DAY),
+    )?;
     rotate(&lab, &ca).await?;
     let admin = issue(&ca, &admin_id(clusterset, "lab")?)?.to_pem();
-    for (file, text) in [("cert.pem", admin.0.as_str()), ("key.pem", &admin.1), ("ca.pem", &ca.cert_pem())] {
+    for (file, text) in [
+        ("cert.pem", admin.0.as_str()),
+        ("key.pem", &admin.1),
+        ("ca.pem", &ca.cert_pem()),
+    ] {
         write_secret(&lab.layout().admin().join(file), text)?;
     }
 
     return_after(&lab, &ca, 30 * DAY).await?;
     let is_registered = |status: &Value| status["upstream"]["registration"]["state"] == "committed";
-    wait_status_matches(&lab, west.agent_http, "the agent to register again", is_registered).await?;
+    wait_status_matches(
+        &lab,
+        west.agent_http,
+        "the agent to register again",
+        is_registered,
+    )
+    .await?;
 
     return_after(&lab, &ca, 91 * DAY).await?;
     let needs_token = |status: &Value| {
@@ -99,16 +127,35 @@ async fn agent_returns_with_an_expired_certificate_of_a_rotated_ca_unless_it_is_
             .as_str()
             .is_some_and(|problem| problem.contains("has expired; create a token"))
     };
-    wait_status_matches(&lab, west.agent_http, "the agent to need a new token", needs_token).await?;
+    wait_status_matches(
+        &lab,
+        west.agent_http,
+        "the agent to need a new token",
+        needs_token,
+    )
+    .await?;
 
-    let revoked =
-        run_isthmus(&lab, &["trust", "revoke", &agent_id(clusterset, &west.id).to_string()]).await?;
+    let revoked = run_isthmus(
+        &lab,
+        &[
+            "trust",
+            "revoke",
+            &agent_id(clusterset, &west.id).to_string(),
+        ],
+    )
+    .await?;
     assert_eq!(revoked.code, Some(0), "{revoked}");
     return_after(&lab, &ca, 30 * DAY).await?;
     let is_denied = || async {
         let log = lab.log_tail(&west.agent_name());
-        let is_denied = log.lines().any(|line| line.contains("cannot renew") && line.contains("is revoked"));
-        Ok(if is_denied { Condition::Met(()) } else { Condition::NotMet(log) })
+        let is_denied = log
+            .lines()
+            .any(|line| line.contains("cannot renew") && line.contains("is revoked"));
+        Ok(if is_denied {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(log)
+        })
     };
     wait_until("the server to deny the renewal", TIMEOUT, is_denied).await?;
     lab.down().await

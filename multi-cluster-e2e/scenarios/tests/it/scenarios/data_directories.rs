@@ -33,7 +33,13 @@ async fn daemons_reject_data_of_other_instances_and_newer_versions() -> anyhow::
             "data/isthmus-server",
             "format 99\nunknown\n",
         ),
-        ("isthmus-agent", lab.layout().cluster("east"), "agent.toml", "data/agent.json", "{\"version\": 99}"),
+        (
+            "isthmus-agent",
+            lab.layout().cluster("east"),
+            "agent.toml",
+            "data/agent.json",
+            "{\"version\": 99}",
+        ),
     ];
     for (daemon, dir, config, marker, text) in newer {
         let marker = dir.join(marker);
@@ -42,13 +48,21 @@ async fn daemons_reject_data_of_other_instances_and_newer_versions() -> anyhow::
         let ended = run_daemon(daemon, &dir.join(config)).await?;
         assert_eq!(ended.code, Some(74), "{ended}");
         assert!(ended.to_string().contains("99"), "{ended}");
-        assert_eq!(std::fs::read_to_string(&marker)?, text, "{daemon} changed data of a newer version");
+        assert_eq!(
+            std::fs::read_to_string(&marker)?,
+            text,
+            "{daemon} changed data of a newer version"
+        );
         std::fs::write(&marker, before)?;
     }
 
     for name in ["server-1", "east-agent", "west-agent"] {
         lab.start(name).await?;
     }
-    assert_eq!(answering_cluster(&lab, "east", "echo").await?, "west", "the data was damaged");
+    assert_eq!(
+        answering_cluster(&lab, "east", "echo").await?,
+        "west",
+        "the data was damaged"
+    );
     lab.down().await
 }

@@ -28,24 +28,47 @@ async fn wait_reachable(lab: &Lab, expected: bool) -> anyhow::Result<Duration> {
 
 /// Waits until a page of the admin interface of the Envoy in `east` contains a text.
 async fn wait_envoy_shows(lab: &Lab, path: &str, text: &str) -> anyhow::Result<()> {
-    let admin = lab.cluster("east")?.envoy.as_ref().context("east has no Envoy")?.admin;
+    let admin = lab
+        .cluster("east")?
+        .envoy
+        .as_ref()
+        .context("east has no Envoy")?
+        .admin;
     let check = || async {
         // Envoy creates the counters of a handshake on demand, and loses them when the agent replaces the cluster.
         let _ = get_through_envoy(lab.cluster("east")?, URL).await;
         let page = lab.observer().get(admin, path).await?;
-        Ok(if page.contains(text) { Condition::Met(()) } else { Condition::NotMet(page) })
+        Ok(if page.contains(text) {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(page)
+        })
     };
-    wait_until(&format!("Envoy to show {text}"), TIMEOUT, check).await.map(drop)
+    wait_until(&format!("Envoy to show {text}"), TIMEOUT, check)
+        .await
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn envoy_reaches_a_distant_cluster_until_its_gateway_is_revoked() -> anyhow::Result<()> {
     let wan = "east-west=500ms".parse()?;
-    let lab = start_lab(&["east", "west"], LabSpec { envoy: true, wan, ..LabSpec::default() }).await?;
+    let lab = start_lab(
+        &["east", "west"],
+        LabSpec {
+            envoy: true,
+            wan,
+            ..LabSpec::default()
+        },
+    )
+    .await?;
     wait_reachable(&lab, true).await?;
     // The gateway of `west` keeps idle connections, which its agent has published.
-    wait_envoy_shows(&lab, "/config_dump?resource=dynamic_active_clusters", r#""idle_timeout": "20s""#)
-        .await?;
+    wait_envoy_shows(
+        &lab,
+        "/config_dump?resource=dynamic_active_clusters",
+        r#""idle_timeout": "20s""#,
+    )
+    .await?;
     wait_envoy_shows(&lab, "/stats?filter=ssl.curves", "X25519MLKEM768").await?;
     let operator = lab.operator()?;
     let revoke = RevokeRequest {
@@ -53,8 +76,16 @@ async fn envoy_reaches_a_distant_cluster_until_its_gateway_is_revoked() -> anyho
         ..RevokeRequest::default()
     };
     operator.revoke(&revoke).await?;
-    println!("refused {:?} after the revocation", wait_reachable(&lab, false).await?);
-    operator.revoke(&RevokeRequest { lift: true, ..revoke }).await?;
+    println!(
+        "refused {:?} after the revocation",
+        wait_reachable(&lab, false).await?
+    );
+    operator
+        .revoke(&RevokeRequest {
+            lift: true,
+            ..revoke
+        })
+        .await?;
     wait_reachable(&lab, true).await?;
     lab.down().await
 }

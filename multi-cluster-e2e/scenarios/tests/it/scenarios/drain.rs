@@ -21,14 +21,27 @@ const HOST: &str = "whoami.demo.svc.clusterset.local";
 async fn drain(lab: &Lab, cluster: &str, percent: u32, over_seconds: u64) -> anyhow::Result<()> {
     let (cluster, gateway) = (cluster.to_owned(), String::new());
     // Some sample services have no other exporter, but the test does not call them.
-    let request = DrainRequest { cluster, percent, over_seconds, force: true, gateway };
+    let request = DrainRequest {
+        cluster,
+        percent,
+        over_seconds,
+        force: true,
+        gateway,
+    };
     lab.operator()?.drain(&request).await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn draining_and_undraining_a_cluster_fails_no_request() -> anyhow::Result<()> {
-    let lab = start_lab(&["east", "west"], LabSpec { envoy: true, ..LabSpec::default() }).await?;
+    let lab = start_lab(
+        &["east", "west"],
+        LabSpec {
+            envoy: true,
+            ..LabSpec::default()
+        },
+    )
+    .await?;
     let east = lab.cluster("east")?;
     let vip = lab.dig("east", HOST, "A").await?.addresses()[0];
     let mut dials = vec![(vip, 8080).into()];
@@ -36,11 +49,20 @@ async fn draining_and_undraining_a_cluster_fails_no_request() -> anyhow::Result<
     let mut loads = Vec::new();
     for dial in dials {
         loads.push(
-            Load::start(LoadSpec { dial, host: format!("{HOST}:8080"), connections: 50, rate: 250 }).await?,
+            Load::start(LoadSpec {
+                dial,
+                host: format!("{HOST}:8080"),
+                connections: 50,
+                rate: 250,
+            })
+            .await?,
         );
     }
     let link = wait_status(&lab, east.gateway_http, "a round trip to west", |status| {
-        let link = status["links"].as_array()?.iter().find(|link| link["cluster"] == "west")?;
+        let link = status["links"]
+            .as_array()?
+            .iter()
+            .find(|link| link["cluster"] == "west")?;
         link["round_trip_ms"].as_f64()
     });
     println!("round trip from east to west: {} ms", link.await?);
@@ -51,17 +73,32 @@ async fn draining_and_undraining_a_cluster_fails_no_request() -> anyhow::Result<
 
     // Half of the requests move. Of 400, 140 to 260 do, except once in a billion runs.
     drain(&lab, "east", 50, 0).await?;
-    println!("half of the requests moved after {:?}", wait_west_count(&lab, SERVICE, 140..=260).await?);
+    println!(
+        "half of the requests moved after {:?}",
+        wait_west_count(&lab, SERVICE, 140..=260).await?
+    );
     // The rest moves gradually.
     let start = Instant::now();
     drain(&lab, "east", 0, 5).await?;
     wait_west_count(&lab, SERVICE, SAMPLE..=SAMPLE).await?;
-    println!("all requests moved {:?} after the start of a drain over 5 s", start.elapsed());
+    println!(
+        "all requests moved {:?} after the start of a drain over 5 s",
+        start.elapsed()
+    );
     drain(&lab, "east", 100, 2).await?;
-    println!("all requests returned after {:?}", wait_west_count(&lab, SERVICE, 0..=0).await?);
+    println!(
+        "all requests returned after {:?}",
+        wait_west_count(&lab, SERVICE, 0..=0).await?
+    );
 
     for load in loads {
-        let LoadResult { answered, failed, dropped, errors, .. } = load.stop().await;
+        let LoadResult {
+            answered,
+            failed,
+            dropped,
+            errors,
+            ..
+        } = load.stop().await;
         println!("{answered} requests answered, {failed} failed, {dropped} connections dropped");
         assert_eq!((failed, dropped), (0, 0), "{errors:?}");
         assert!(answered > 0);
@@ -79,7 +116,11 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
     drain(&lab, "west", 0, 0).await?;
     wait_west_count(&lab, "echo", 0..=0).await?;
     let mut journals = Vec::new();
-    for proxy in if envoy { &[Proxy::Gateway, Proxy::Envoy][..] } else { &[Proxy::Gateway] } {
+    for proxy in if envoy {
+        &[Proxy::Gateway, Proxy::Envoy][..]
+    } else {
+        &[Proxy::Gateway]
+    } {
         let spec = RequestJournalSpec {
             rate: 400,
             requests_per_connection: Some(1),
@@ -111,18 +152,32 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
                 record.started < end && record.started + Duration::from_secs(1) >= end
             };
             let requests: Vec<&RequestRecord> = records.iter().filter(within).collect();
-            let west = requests.iter().filter(|entry| entry.answered_by.as_deref() == Some("west")).count();
-            let (all, west) = (f64::from(u32::try_from(requests.len())?), f64::from(u32::try_from(west)?));
+            let west = requests
+                .iter()
+                .filter(|entry| entry.answered_by.as_deref() == Some("west"))
+                .count();
+            let (all, west) = (
+                f64::from(u32::try_from(requests.len())?),
+                f64::from(u32::try_from(west)?),
+            );
             // The share grows to one half. The limit adds four standard deviations.
             let share = f64::from(second + 1) / 20.0;
             let max = all * share + 4.0 * (all * share * (1.0 - share)).sqrt();
-            println!("{proxy:?}, second {second}: west responded to {west} of {all}, maximum {max:.0}");
+            println!(
+                "{proxy:?}, second {second}: west responded to {west} of {all}, maximum {max:.0}"
+            );
             assert!(all > 0.0, "{proxy:?}: no request in second {second}");
             exceeded += u32::from(west > max);
         }
         // On a busy machine, the other gateway may not respond for a moment, and its requests then go to west.
-        assert!(exceeded <= 2, "{proxy:?}: the share was exceeded in {exceeded} of 10 seconds");
-        assert!(records.iter().all(|entry| entry.failures == 0), "a request failed");
+        assert!(
+            exceeded <= 2,
+            "{proxy:?}: the share was exceeded in {exceeded} of 10 seconds"
+        );
+        assert!(
+            records.iter().all(|entry| entry.failures == 0),
+            "a request failed"
+        );
     }
     lab.down().await
 }

@@ -20,12 +20,21 @@ use multi_cluster_e2e_scenarios::{TIMEOUT, answering_cluster, start_lab};
 const ACCOUNT: &str = "secure";
 
 /// Starts a pod of `service` with an Envoy in `west`, and exports it with `account` as the expected service account.
-async fn export(lab: &Lab, number: u8, service: &str, account: &str, scope: ExportTo) -> anyhow::Result<()> {
+async fn export(
+    lab: &Lab,
+    number: u8,
+    service: &str,
+    account: &str,
+    scope: ExportTo,
+) -> anyhow::Result<()> {
     let west = lab.cluster("west")?;
     let pod = LabCluster::pod_address(west.octet, number);
     let mut ports = Ports::new(PortChoice::Random);
-    let [backend, proxy, admin]: [SocketAddr; 3] =
-        [ports.pick(pod, 0)?, ports.pick(pod, 0)?, ports.pick(pod, 0)?];
+    let [backend, proxy, admin]: [SocketAddr; 3] = [
+        ports.pick(pod, 0)?,
+        ports.pick(pod, 0)?,
+        ports.pick(pod, 0)?,
+    ];
     let name = format!("west-{service}");
     start_backend(lab, &name, west, service, service, backend)?;
     let inbound = Inbound {
@@ -44,10 +53,19 @@ async fn export(lab: &Lab, number: u8, service: &str, account: &str, scope: Expo
     envoy::start(
         lab,
         west,
-        EnvoySpec { name: format!("{name}-proxy"), admin, meta, protocol: XdsProtocol::Sotw },
+        EnvoySpec {
+            name: format!("{name}-proxy"),
+            admin,
+            meta,
+            protocol: XdsProtocol::Sotw,
+        },
     )?;
 
-    let entry = PodEntry { name: service.to_owned(), address: proxy, ready: true };
+    let entry = PodEntry {
+        name: service.to_owned(),
+        address: proxy,
+        ready: true,
+    };
     let mut manifest = ServiceManifest::exported(west, service, entry).exported_to(scope);
     let id = format!("spiffe://west.lab/ns/{NAMESPACE}/sa/{account}");
     manifest.annotations = vec![
@@ -67,30 +85,68 @@ async fn proxies_verify_identities_on_both_sides() -> anyhow::Result<()> {
     export(&lab, 60, "swapped", "other-account", ExportTo::AllClusters).await?;
     let east = lab.cluster("east")?;
     let resolves = || async {
-        let answer = lab.dig("east", "swapped.demo.svc.clusterset.local", "A").await?;
-        Ok(if answer.addresses().is_empty() { Condition::NotMet(answer.brief()) } else { Condition::Met(()) })
+        let answer = lab
+            .dig("east", "swapped.demo.svc.clusterset.local", "A")
+            .await?;
+        Ok(if answer.addresses().is_empty() {
+            Condition::NotMet(answer.brief())
+        } else {
+            Condition::Met(())
+        })
     };
     wait_until("swapped to resolve in east", TIMEOUT, resolves).await?;
     let unreachable = || async {
-        let status =
-            lab.observer().metric(east.gateway_http, "isthmus_gateway_refused_total", "unreachable").await?;
-        let response = lab.curl("east", "http://swapped.demo.svc.clusterset.local:8080/").await;
-        anyhow::ensure!(response.is_err(), "a pod with another identity was accepted: {response:?}");
-        Ok(if status > 0.0 { Condition::Met(()) } else { Condition::NotMet(status.to_string()) })
+        let status = lab
+            .observer()
+            .metric(
+                east.gateway_http,
+                "isthmus_gateway_refused_total",
+                "unreachable",
+            )
+            .await?;
+        let response = lab
+            .curl("east", "http://swapped.demo.svc.clusterset.local:8080/")
+            .await;
+        anyhow::ensure!(
+            response.is_err(),
+            "a pod with another identity was accepted: {response:?}"
+        );
+        Ok(if status > 0.0 {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(status.to_string())
+        })
     };
-    wait_until("the gateway of east to reject the pod", TIMEOUT, unreachable).await?;
+    wait_until(
+        "the gateway of east to reject the pod",
+        TIMEOUT,
+        unreachable,
+    )
+    .await?;
 
     // Exported to south only. The gateway of west cannot see the client's identity, but the pod's Envoy rejects east.
-    export(&lab, 70, "southern", ACCOUNT, ExportTo::Cluster("south".parse()?)).await?;
+    export(
+        &lab,
+        70,
+        "southern",
+        ACCOUNT,
+        ExportTo::Cluster("south".parse()?),
+    )
+    .await?;
     assert_eq!(answering_cluster(&lab, "south", "southern").await?, "west");
-    let hidden = lab.dig("east", "southern.demo.svc.clusterset.local", "A").await?;
+    let hidden = lab
+        .dig("east", "southern.demo.svc.clusterset.local", "A")
+        .await?;
     assert!(hidden.is_nxdomain(), "{}", hidden.brief());
     let gateway = lab.cluster("west")?.gateway;
     let sni = format!("outbound_.{SERVICE_PORT}_._.southern.{NAMESPACE}.svc.clusterset.local");
     let south = MtlsClient::as_gateway(&lab.cluster("south")?.agent_socket).await?;
     let accepted = south.call(gateway, &sni).await?;
     assert!(
-        accepted.answer.as_ref().is_ok_and(|text| text.starts_with("HTTP/1.1 200")),
+        accepted
+            .answer
+            .as_ref()
+            .is_ok_and(|text| text.starts_with("HTTP/1.1 200")),
         "{:?}",
         accepted.answer
     );

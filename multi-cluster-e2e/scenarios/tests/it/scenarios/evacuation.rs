@@ -19,7 +19,10 @@ const SOUTH_PODS: [&str; 1] = ["south-shop-1"];
 
 /// A client for each proxy of a cluster.
 async fn clients(lab: &Lab, from: &str, service: &str) -> anyhow::Result<[ServiceClient; 2]> {
-    Ok([Proxy::Gateway.client(lab, from, service).await?, Proxy::Envoy.client(lab, from, service).await?])
+    Ok([
+        Proxy::Gateway.client(lab, from, service).await?,
+        Proxy::Envoy.client(lab, from, service).await?,
+    ])
 }
 
 /// Runs a command line of `isthmus`, which must succeed.
@@ -52,12 +55,18 @@ async fn drain_is_guarded_covers_a_service_or_zone_and_expires() -> anyhow::Resu
         lab.save_failover_policy("east", service, WEST_FIRST)?;
     }
     lab.save_failover_policy("west", "shop", "threshold: 50")?;
-    let (shop, cart) = (clients(&lab, "east", "shop").await?, clients(&lab, "east", "cart").await?);
+    let (shop, cart) = (
+        clients(&lab, "east", "shop").await?,
+        clients(&lab, "east", "cart").await?,
+    );
     wait_pods(&shop, &WEST_PODS).await?;
 
     guard_rejects_outages(&lab, &mut south).await?;
 
-    let loads = shop.iter().map(|client| client.start_load(10)).collect::<Result<Vec<_>, _>>()?;
+    let loads = shop
+        .iter()
+        .map(|client| client.start_load(10))
+        .collect::<Result<Vec<_>, _>>()?;
     isthmus(&lab, "drain west --service demo/shop --over 1s").await?;
     wait_pods(&shop, &SOUTH_PODS).await?;
     wait_pods(&cart, &["west-cart-1"]).await?;
@@ -77,9 +86,15 @@ async fn drain_is_guarded_covers_a_service_or_zone_and_expires() -> anyhow::Resu
     wait_pods(&shop, &WEST_PODS).await?;
     for (load, before) in loads.into_iter().zip(before) {
         let records = load.stop().await;
-        let has_left = records[before..].iter().any(|record| record.answered_by.as_deref() == Some("south"));
+        let has_left = records[before..]
+            .iter()
+            .any(|record| record.answered_by.as_deref() == Some("south"));
         ensure!(has_left, "no request left west before the drain expired");
-        ensure!(unanswered(&records).is_empty(), "{:?}", unanswered(&records));
+        ensure!(
+            unanswered(&records).is_empty(),
+            "{:?}",
+            unanswered(&records)
+        );
     }
 
     failover_policy_evacuates_without_a_quorum(&lab, &shop).await?;
@@ -89,7 +104,11 @@ async fn drain_is_guarded_covers_a_service_or_zone_and_expires() -> anyhow::Resu
 /// `south` exports the service too, but the clients in `east` may not use it.
 async fn guard_rejects_outages(lab: &Lab, south: &mut Deployment<'_>) -> anyhow::Result<()> {
     wait_preview(lab, &json!([])).await?;
-    lab.save_failover_policy("east", "shop", &format!("{WEST_FIRST}, allowedRegions: [lab-west]"))?;
+    lab.save_failover_policy(
+        "east",
+        "shop",
+        &format!("{WEST_FIRST}, allowedRegions: [lab-west]"),
+    )?;
     expect_rejection(lab).await?;
     lab.save_failover_policy("east", "shop", WEST_FIRST)?;
     wait_preview(lab, &json!([])).await?;
@@ -108,7 +127,10 @@ async fn wait_preview(lab: &Lab, stranded: &Value) -> anyhow::Result<()> {
         let output = run_isthmus(lab, &["-o", "json", "drain", "west", "--dry-run"]).await?;
         let preview: Value = serde_json::from_str(&output.stdout).unwrap_or_default();
         let is_accepted = *stranded == json!([]);
-        ensure!(preview["stranded"] == *stranded && preview["accepted"] == is_accepted, "{output}");
+        ensure!(
+            preview["stranded"] == *stranded && preview["accepted"] == is_accepted,
+            "{output}"
+        );
         ensure!(output.code == Some((!is_accepted).into()), "{output}");
         Ok(())
     };
@@ -118,7 +140,8 @@ async fn wait_preview(lab: &Lab, stranded: &Value) -> anyhow::Result<()> {
 async fn expect_rejection(lab: &Lab) -> anyhow::Result<()> {
     wait_preview(lab, &json!([{"service": "demo/shop", "from": "east"}])).await?;
     for scope in [&[][..], &["--service", "demo/shop"]] {
-        let output = run_isthmus(lab, &[&["drain", "west", "--over", "1s"], scope].concat()).await?;
+        let output =
+            run_isthmus(lab, &[&["drain", "west", "--over", "1s"], scope].concat()).await?;
         let names_client = output.stderr.contains("demo/shop") && output.stderr.contains("east");
         ensure!(output.code == Some(1) && names_client, "{output}");
     }
@@ -126,7 +149,10 @@ async fn expect_rejection(lab: &Lab) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn failover_policy_evacuates_without_a_quorum(lab: &Lab, shop: &[ServiceClient]) -> anyhow::Result<()> {
+async fn failover_policy_evacuates_without_a_quorum(
+    lab: &Lab,
+    shop: &[ServiceClient],
+) -> anyhow::Result<()> {
     lab.stop("server-1", true).await?;
     lab.save_failover_policy("east", "shop", "clusters: [south, west]")?;
     wait_pods(shop, &SOUTH_PODS).await?;

@@ -21,10 +21,15 @@ async fn flapping_link_does_not_cause_flapping_traffic() -> anyhow::Result<()> {
             let before = journal.len();
             let mut west = false;
             while journal.len() < before + REQUESTS_PER_STATE {
-                let response = lab.curl("east", "http://echo.demo.svc.clusterset.local:8080/").await?;
+                let response = lab
+                    .curl("east", "http://echo.demo.svc.clusterset.local:8080/")
+                    .await?;
                 west |= response.backend()?.cluster == "west";
             }
-            assert!(!(west && status == LinkStatus::Reset), "a response over a link that is down");
+            assert!(
+                !(west && status == LinkStatus::Reset),
+                "a response over a link that is down"
+            );
             returns += usize::from(west);
         }
     }
@@ -32,6 +37,10 @@ async fn flapping_link_does_not_cause_flapping_traffic() -> anyhow::Result<()> {
     assert!(returns <= FLAPS / 2, "{returns} returns of {FLAPS} flaps");
     wait_answered_by(&lab, "west").await?;
     let records = journal.stop().await;
-    assert!(unanswered(&records).is_empty(), "{:?}", unanswered(&records));
+    assert!(
+        unanswered(&records).is_empty(),
+        "{:?}",
+        unanswered(&records)
+    );
     lab.down().await
 }

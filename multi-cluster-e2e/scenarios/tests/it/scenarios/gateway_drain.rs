@@ -20,7 +20,10 @@ pub(super) async fn start_second_gateway(
     west: &LabCluster,
 ) -> anyhow::Result<(SocketAddr, SocketAddr)> {
     let mut ports = Ports::new(PortChoice::Random);
-    let (listen, http) = (ports.pick(west.gateway.ip(), 0)?, ports.pick(west.gateway_http.ip(), 0)?);
+    let (listen, http) = (
+        ports.pick(west.gateway.ip(), 0)?,
+        ports.pick(west.gateway_http.ip(), 0)?,
+    );
     let (dir, name) = (lab.layout().cluster("west"), "west-gateway-2");
     // Like the first one, with its own addresses and data directory.
     let config = read_to_string(dir.join("gateway.toml"))?
@@ -29,12 +32,18 @@ pub(super) async fn start_second_gateway(
         .replace("gateway-data", "gateway-2-data")
         .replace("enabled = true", "enabled = false");
     write(dir.join("gateway-2.toml"), config)?;
-    let args = vec![OsString::from("--config"), dir.join("gateway-2.toml").into()];
+    let args = vec![
+        OsString::from("--config"),
+        dir.join("gateway-2.toml").into(),
+    ];
     lab.launch(name, lab.binaries().program("isthmus-gateway")?, args)?;
     lab.wait_ready(name, http).await?;
 
     let config = read_to_string(dir.join("agent.toml"))?;
-    write(dir.join("agent.toml"), format!("{config}\n[[gateways]]\naddress = \"{listen}\"\nweight = 1\n"))?;
+    write(
+        dir.join("agent.toml"),
+        format!("{config}\n[[gateways]]\naddress = \"{listen}\"\nweight = 1\n"),
+    )?;
     lab.stop(&west.agent_name(), false).await?;
     lab.start(&west.agent_name()).await?;
     Ok((listen, http))
@@ -42,7 +51,13 @@ pub(super) async fn start_second_gateway(
 
 /// Number of inbound connections that a gateway has accepted.
 async fn accepted(lab: &Lab, http: SocketAddr) -> anyhow::Result<f64> {
-    lab.observer().metric(http, "isthmus_gateway_connections_total", "direction=\"ingress\"").await
+    lab.observer()
+        .metric(
+            http,
+            "isthmus_gateway_connections_total",
+            "direction=\"ingress\"",
+        )
+        .await
 }
 
 /// Waits until this many more requests have finished.
@@ -56,7 +71,9 @@ async fn wait_requests(journal: &RequestJournal, requests: usize) -> anyhow::Res
             Condition::NotMet(format!("{finished} of {expected}"))
         })
     };
-    wait_until("more requests to finish", TIMEOUT, check).await.map(drop)
+    wait_until("more requests to finish", TIMEOUT, check)
+        .await
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -65,12 +82,18 @@ async fn removing_a_drained_gateway_fails_no_request() -> anyhow::Result<()> {
     let west = lab.cluster("west")?;
     let (listen, http) = start_second_gateway(&lab, west).await?;
     // Each request needs a new connection, because existing ones stay with their gateway.
-    let spec =
-        RequestJournalSpec { requests_per_connection: Some(1), ..request_spec(&lab, Proxy::Gateway).await? };
+    let spec = RequestJournalSpec {
+        requests_per_connection: Some(1),
+        ..request_spec(&lab, Proxy::Gateway).await?
+    };
     let journal = RequestJournal::start(spec).await?;
     let used = || async {
         let count = accepted(&lab, http).await?;
-        Ok(if count > 10.0 { Condition::Met(()) } else { Condition::NotMet(format!("{count} connections")) })
+        Ok(if count > 10.0 {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(format!("{count} connections"))
+        })
     };
     wait_until("requests through the second gateway", TIMEOUT, used).await?;
 
@@ -93,14 +116,25 @@ async fn removing_a_drained_gateway_fails_no_request() -> anyhow::Result<()> {
             Condition::Met(())
         })
     };
-    wait_until("the first gateway to receive no more requests", TIMEOUT, unused).await?;
+    wait_until(
+        "the first gateway to receive no more requests",
+        TIMEOUT,
+        unused,
+    )
+    .await?;
     let last = operator.drain(&drain(listen)).await;
-    ensure!(last.is_err_and(|error| error.reason() == Some("last_gateway")), "the last gateway was drained");
+    ensure!(
+        last.is_err_and(|error| error.reason() == Some("last_gateway")),
+        "the last gateway was drained"
+    );
 
     lab.stop(&west.gateway_name(), true).await?;
     wait_requests(&journal, 100).await?;
     let records = journal.stop().await;
-    let failed: Vec<_> = records.iter().filter(|record| record.failures > 0).collect();
+    let failed: Vec<_> = records
+        .iter()
+        .filter(|record| record.failures > 0)
+        .collect();
     println!("{} requests, {} failed", records.len(), failed.len());
     ensure!(failed.is_empty(), "{failed:?}");
     lab.down().await

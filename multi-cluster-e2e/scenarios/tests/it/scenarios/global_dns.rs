@@ -29,10 +29,19 @@ async fn unbound_follows_grants_drains_and_failures_of_a_global_host() -> anyhow
     let Some(program) = unbound::locate() else {
         return skip::<()>("unbound is not installed; run `make network-tools`").map(drop);
     };
-    let spec = LabSpec { samples: false, global_dns: true, wan: WAN.parse()?, ..LabSpec::default() };
+    let spec = LabSpec {
+        samples: false,
+        global_dns: true,
+        wan: WAN.parse()?,
+        ..LabSpec::default()
+    };
     let lab = start_lab(&ALL, spec).await?;
     let ingress = GlobalIngress::start(&lab).await?;
-    let mut internet = Internet { lab: &lab, ingress, resolver: unbound::start(&lab, program).await? };
+    let mut internet = Internet {
+        lab: &lab,
+        ingress,
+        resolver: unbound::start(&lab, program).await?,
+    };
     internet.host_needs_a_grant().await?;
     internet.answers_follow_distance_weights_and_order().await?;
     internet.answers_follow_drains_and_health().await?;
@@ -44,7 +53,10 @@ impl Internet<'_> {
     async fn host_needs_a_grant(&self) -> anyhow::Result<()> {
         let is_published = async || {
             let hosts = isthmus_json(self.lab, &["dns", "hosts"]).await?.to_string();
-            ensure!(hosts.contains(HOST) && ALL.iter().all(|id| hosts.contains(id)), "{hosts}");
+            ensure!(
+                hosts.contains(HOST) && ALL.iter().all(|id| hosts.contains(id)),
+                "{hosts}"
+            );
             Ok(())
         };
         retry("all clusters to publish the host", is_published).await?;
@@ -64,15 +76,24 @@ impl Internet<'_> {
                 cluster.global_dns.context("no listener")?
             ));
         }
-        let args =
-            Vec::from_iter(["dns", "check", GLOBAL_ZONE].into_iter().chain(args.iter().map(String::as_str)));
-        retry("the check of the zone to pass", async || isthmus_json(self.lab, &args).await).await.map(drop)
+        let args = Vec::from_iter(
+            ["dns", "check", GLOBAL_ZONE]
+                .into_iter()
+                .chain(args.iter().map(String::as_str)),
+        );
+        retry("the check of the zone to pass", async || {
+            isthmus_json(self.lab, &args).await
+        })
+        .await
+        .map(drop)
     }
 
     async fn answers_follow_distance_weights_and_order(&self) -> anyhow::Result<()> {
         self.ingress.wait_answers(&ALL.map(|id| (id, id))).await?;
         self.grant("--clusters", "west,south").await?;
-        self.ingress.wait_answers(&[("east", "west"), ("west", "west"), ("south", "south")]).await?;
+        self.ingress
+            .wait_answers(&[("east", "west"), ("west", "west"), ("south", "south")])
+            .await?;
 
         // A resolver caches an answer, so the shares are counted at a name server.
         self.grant("--weights", "east=3,south=1").await?;
@@ -84,7 +105,10 @@ impl Internet<'_> {
                 ensure!(cluster != "west", "west has no grant");
                 south += u32::from(cluster == "south");
             }
-            ensure!((30..=70).contains(&south), "south is in {south} of 200 answers");
+            ensure!(
+                (30..=70).contains(&south),
+                "south is in {south} of 200 answers"
+            );
             Ok(())
         };
         retry("the answers to follow the weights", has_shares).await?;
@@ -109,9 +133,18 @@ impl Internet<'_> {
         let names_others = || async {
             let answer = self.resolve().await?;
             let cluster = self.ingress.cluster_in(&answer)?;
-            Ok(if cluster == "south" { Condition::NotMet(answer.brief()) } else { Condition::Met(()) })
+            Ok(if cluster == "south" {
+                Condition::NotMet(answer.brief())
+            } else {
+                Condition::Met(())
+            })
         };
-        wait_until("an answer with another unhealthy cluster", TIMEOUT, names_others).await?;
+        wait_until(
+            "an answer with another unhealthy cluster",
+            TIMEOUT,
+            names_others,
+        )
+        .await?;
 
         self.set_east_backend(true)?;
         self.lab.start("south-ingress").await?;
@@ -122,7 +155,9 @@ impl Internet<'_> {
     async fn answers_survive_lost_clusters_and_servers(&self) -> anyhow::Result<()> {
         // Each side of a partition answers with its own best cluster. The resolver reaches both.
         set_links(self.lab, "west", LinkStatus::Down)?;
-        self.ingress.wait_answers(&[("east", "east"), ("south", "east"), ("west", "west")]).await?;
+        self.ingress
+            .wait_answers(&[("east", "east"), ("south", "east"), ("west", "west")])
+            .await?;
         self.ingress.call(&self.resolve().await?).await?;
         set_links(self.lab, "west", LinkStatus::Up)?;
         self.wait_served_by("west", &ALL).await?;
@@ -137,7 +172,9 @@ impl Internet<'_> {
     }
 
     async fn grant(&self, option: &str, clusters: &str) -> anyhow::Result<()> {
-        isthmus_json(self.lab, &["dns", "grant", HOST, option, clusters]).await.map(drop)
+        isthmus_json(self.lab, &["dns", "grant", HOST, option, clusters])
+            .await
+            .map(drop)
     }
 
     fn set_east_backend(&mut self, ready: bool) -> anyhow::Result<()> {
@@ -148,12 +185,19 @@ impl Internet<'_> {
 
     /// Queries unbound. It may take several attempts to skip a dead name server.
     async fn resolve(&self) -> anyhow::Result<DnsAnswer> {
-        retry("unbound to respond", async || dns::query(self.resolver, HOST, "A").await).await
+        retry("unbound to respond", async || {
+            dns::query(self.resolver, HOST, "A").await
+        })
+        .await
     }
 
     /// Waits until these name servers and unbound answer with `cluster`, and its backend responds at that address.
     async fn wait_served_by(&self, cluster: &str, name_servers: &[&str]) -> anyhow::Result<()> {
-        self.ingress.wait_answers(&Vec::from_iter(name_servers.iter().map(|id| (*id, cluster)))).await?;
+        self.ingress
+            .wait_answers(&Vec::from_iter(
+                name_servers.iter().map(|id| (*id, cluster)),
+            ))
+            .await?;
         let poll = || async {
             let answer = self.resolve().await?;
             // An answer without an address ends the test.
@@ -163,6 +207,12 @@ impl Internet<'_> {
                 other => Condition::NotMet(format!("{found}: {other:?}")),
             })
         };
-        wait_until(&format!("{cluster} to serve the clients of unbound"), TIMEOUT, poll).await.map(drop)
+        wait_until(
+            &format!("{cluster} to serve the clients of unbound"),
+            TIMEOUT,
+            poll,
+        )
+        .await
+        .map(drop)
     }
 }

@@ -10,14 +10,24 @@ const WILDCARD: &str = "*.g.test";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dns_revoke_removes_only_the_grants_of_its_host() -> anyhow::Result<()> {
-    let lab = start_lab(&["east", "west"], LabSpec { samples: false, ..LabSpec::default() }).await?;
+    let lab = start_lab(
+        &["east", "west"],
+        LabSpec {
+            samples: false,
+            ..LabSpec::default()
+        },
+    )
+    .await?;
     for host in [WILDCARD, HOST] {
         isthmus_json(&lab, &["dns", "grant", host, "--clusters", "east"]).await?;
     }
     wait_listed(&lab, [true, true]).await?;
 
     let notes = revoke(&lab).await?;
-    ensure!(notes.contains("the grant of *.g.test applies to www.g.test"), "{notes}");
+    ensure!(
+        notes.contains("the grant of *.g.test applies to www.g.test"),
+        "{notes}"
+    );
     ensure!(!notes.contains("had no grant"), "{notes}");
     wait_listed(&lab, [true, false]).await?;
 
@@ -29,7 +39,10 @@ async fn dns_revoke_removes_only_the_grants_of_its_host() -> anyhow::Result<()> 
 /// Revokes the grants of the host, and returns the standard error of the command.
 async fn revoke(lab: &Lab) -> anyhow::Result<String> {
     let output = run_isthmus(lab, &["dns", "revoke", HOST]).await?;
-    ensure!(output.code == Some(0) && output.stdout.trim() == "www.g.test has no grant", "{output}");
+    ensure!(
+        output.code == Some(0) && output.stdout.trim() == "www.g.test has no grant",
+        "{output}"
+    );
     Ok(output.stderr)
 }
 
@@ -37,7 +50,10 @@ async fn revoke(lab: &Lab) -> anyhow::Result<String> {
 async fn wait_listed(lab: &Lab, expected: [bool; 2]) -> anyhow::Result<()> {
     let is_listed = async || {
         let hosts = isthmus_json(lab, &["dns", "hosts"]).await?.to_string();
-        ensure!([WILDCARD, HOST].map(|host| hosts.contains(host)) == expected, "{hosts}");
+        ensure!(
+            [WILDCARD, HOST].map(|host| hosts.contains(host)) == expected,
+            "{hosts}"
+        );
         Ok(())
     };
     retry("the list of hosts to follow the grants", is_listed).await

@@ -15,8 +15,8 @@ use multi_cluster_e2e_lab::topology::SERVICE_PORT;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 use multi_cluster_e2e_scenarios::{TIMEOUT, start_small_lab};
 use rcgen::{
-    BasicConstraints, CertificateParams, CustomExtension, DistinguishedName, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, SanType,
+    BasicConstraints, CertificateParams, CustomExtension, DistinguishedName,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType,
 };
 use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
@@ -48,7 +48,10 @@ impl Forger {
 
     fn with(ca: &DomainCa) -> anyhow::Result<Self> {
         let key = KeyPair::from_pem(&ca.key_pem())?;
-        Ok(Self { certificate: ca.certificate().clone(), key })
+        Ok(Self {
+            certificate: ca.certificate().clone(),
+            key,
+        })
     }
 
     /// Signs a valid certificate after `modify` has changed it.
@@ -60,49 +63,77 @@ impl Forger {
         params.distinguished_name = DistinguishedName::new();
         params.subject_alt_names = vec![uri(ID)];
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
         modify(&mut params);
         let signer = KeyPair::from_pem(&self.key.serialize_pem())?;
         let issuer = Issuer::from_ca_cert_der(&self.certificate, signer)?;
         let leaf = params.signed_by(&key, &issuer)?.der().clone();
-        Ok(Credentials { chain: vec![leaf, self.certificate.clone()], key })
+        Ok(Credentials {
+            chain: vec![leaf, self.certificate.clone()],
+            key,
+        })
     }
 
     /// Creates an intermediate signer.
     fn intermediate(&self, modify: impl FnOnce(&mut CertificateParams)) -> anyhow::Result<Self> {
         let Credentials { mut chain, key } = self.sign(modify)?;
-        Ok(Self { certificate: chain.remove(0), key })
+        Ok(Self {
+            certificate: chain.remove(0),
+            key,
+        })
     }
 }
 
 fn uri(text: &str) -> SanType {
-    SanType::URI(text.try_into().unwrap_or_else(|_| unreachable!("{text} is ASCII")))
+    SanType::URI(
+        text.try_into()
+            .unwrap_or_else(|_| unreachable!("{text} is ASCII")),
+    )
 }
 
 fn make_ca(params: &mut CertificateParams) {
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
+    params.key_usages = vec![
+        KeyUsagePurpose::KeyCertSign,
+        KeyUsagePurpose::DigitalSignature,
+    ];
 }
 
 /// TLS configuration of a client that accepts the gateway of `west` and presents these credentials.
-fn client(lab: &Lab, credentials: Option<Credentials>, alpn: &[&str]) -> anyhow::Result<Arc<ClientConfig>> {
+fn client(
+    lab: &Lab,
+    credentials: Option<Credentials>,
+    alpn: &[&str],
+) -> anyhow::Result<Arc<ClientConfig>> {
     let west = DomainCa::load(
         &"west.lab".parse()?,
         &std::fs::read_to_string(lab.layout().cluster("west").join("data/ca.pem"))?,
         &std::fs::read_to_string(lab.layout().cluster("west").join("data/ca.key"))?,
     )?;
-    let bundle = federation_model::Bundle::new("west.lab".parse()?, vec![west.ca_certificate()], 1, 1);
+    let bundle =
+        federation_model::Bundle::new("west.lab".parse()?, vec![west.ca_certificate()], 1, 1);
     let bundles = SharedBundles::new(BundleSet::from_bundles([&bundle]).0);
-    let server = ServerAuth::Bundles { bundles, authorize: Arc::new(AllowAll) };
+    let server = ServerAuth::Bundles {
+        bundles,
+        authorize: Arc::new(AllowAll),
+    };
     let alpn = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
-    let mut config = (*client_config(ClientTls { identity: None, server, alpn })?).clone();
+    let mut config = (*client_config(ClientTls {
+        identity: None,
+        server,
+        alpn,
+    })?)
+    .clone();
     if let Some(Credentials { chain, key }) = credentials {
-        let key =
-            rustls::pki_types::PrivateKeyDer::try_from(key.serialize_der()).map_err(anyhow::Error::msg)?;
+        let key = rustls::pki_types::PrivateKeyDer::try_from(key.serialize_der())
+            .map_err(anyhow::Error::msg)?;
         let key = provider().key_provider.load_private_key(key)?;
-        config.client_auth_cert_resolver =
-            Arc::new(rustls::sign::SingleCertAndKey::from(rustls::sign::CertifiedKey::new(chain, key)));
+        config.client_auth_cert_resolver = Arc::new(rustls::sign::SingleCertAndKey::from(
+            rustls::sign::CertifiedKey::new(chain, key),
+        ));
     }
     Ok(Arc::new(config))
 }
@@ -111,7 +142,10 @@ fn client(lab: &Lab, credentials: Option<Credentials>, alpn: &[&str]) -> anyhow:
 type Case = (&'static str, Option<Credentials>, &'static str);
 
 fn cases(east: &Forger, west: &Forger) -> anyhow::Result<Vec<Case>> {
-    let id = |text: String| east.sign(move |params| params.subject_alt_names = vec![uri(&text)]).map(Some);
+    let id = |text: String| {
+        east.sign(move |params| params.subject_alt_names = vec![uri(&text)])
+            .map(Some)
+    };
     let unknown_ca = DomainCa::create(
         &"east.lab".parse()?,
         federation_trust::Lifetime::starting_at(SystemTime::now(), HOUR),
@@ -137,14 +171,30 @@ fn cases(east: &Forger, west: &Forger) -> anyhow::Result<Vec<Case>> {
             Some(Forger::with(&unknown_ca)?.sign(gateway_id)?),
             "unknown_issuer",
         ),
-        ("the CA of another cluster", Some(west.sign(gateway_id)?), "unknown_issuer"),
         (
-            "the CA of another cluster, with the domain in capitals",
-            Some(west.sign(|p| p.subject_alt_names = vec![uri("spiffe://EAST.LAB/isthmus/gateway")])?),
+            "the CA of another cluster",
+            Some(west.sign(gateway_id)?),
             "unknown_issuer",
         ),
-        ("expired", Some(east.sign(|p| p.not_after = (now - HOUR / 2).into())?), "bad_certificate"),
-        ("not yet valid", Some(east.sign(|p| p.not_before = (now + HOUR / 2).into())?), "bad_certificate"),
+        (
+            "the CA of another cluster, with the domain in capitals",
+            Some(
+                west.sign(|p| {
+                    p.subject_alt_names = vec![uri("spiffe://EAST.LAB/isthmus/gateway")]
+                })?,
+            ),
+            "unknown_issuer",
+        ),
+        (
+            "expired",
+            Some(east.sign(|p| p.not_after = (now - HOUR / 2).into())?),
+            "bad_certificate",
+        ),
+        (
+            "not yet valid",
+            Some(east.sign(|p| p.not_before = (now + HOUR / 2).into())?),
+            "bad_certificate",
+        ),
         (
             "two names",
             Some(east.sign(|p| p.subject_alt_names.push(uri("spiffe://east.lab/b")))?),
@@ -158,33 +208,83 @@ fn cases(east: &Forger, west: &Forger) -> anyhow::Result<Vec<Case>> {
             })?),
             "bad_certificate",
         ),
-        ("a leaf certificate as CA", Some(signed_by_leaf), "unknown_issuer"),
-        ("an intermediate CA despite a path length of zero", Some(excess_path_length), "unknown_issuer"),
+        (
+            "a leaf certificate as CA",
+            Some(signed_by_leaf),
+            "unknown_issuer",
+        ),
+        (
+            "an intermediate CA despite a path length of zero",
+            Some(excess_path_length),
+            "unknown_issuer",
+        ),
         (
             "only for servers",
             Some(east.sign(|p| p.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth])?),
             "bad_certificate",
         ),
-        ("an unknown critical extension", Some(east.sign(critical_extension)?), "bad_certificate"),
-        ("an id with a user", id("spiffe://me@east.lab/isthmus/gateway".into())?, "bad_certificate"),
-        ("an id with a port", id("spiffe://east.lab:443/isthmus/gateway".into())?, "bad_certificate"),
-        ("an id with ..", id("spiffe://east.lab/x/../isthmus/gateway".into())?, "bad_certificate"),
-        ("an id with an empty segment", id("spiffe://east.lab//isthmus/gateway".into())?, "bad_certificate"),
-        ("an id of 3,000 bytes", id(format!("spiffe://east.lab/{}", "a".repeat(2_982)))?, "bad_certificate"),
-        ("the path in capitals", id("spiffe://east.lab/ISTHMUS/GATEWAY".into())?, "not_a_workload"),
-        ("the id of a trust domain", id("spiffe://east.lab".into())?, "bad_certificate"),
+        (
+            "an unknown critical extension",
+            Some(east.sign(critical_extension)?),
+            "bad_certificate",
+        ),
+        (
+            "an id with a user",
+            id("spiffe://me@east.lab/isthmus/gateway".into())?,
+            "bad_certificate",
+        ),
+        (
+            "an id with a port",
+            id("spiffe://east.lab:443/isthmus/gateway".into())?,
+            "bad_certificate",
+        ),
+        (
+            "an id with ..",
+            id("spiffe://east.lab/x/../isthmus/gateway".into())?,
+            "bad_certificate",
+        ),
+        (
+            "an id with an empty segment",
+            id("spiffe://east.lab//isthmus/gateway".into())?,
+            "bad_certificate",
+        ),
+        (
+            "an id of 3,000 bytes",
+            id(format!("spiffe://east.lab/{}", "a".repeat(2_982)))?,
+            "bad_certificate",
+        ),
+        (
+            "the path in capitals",
+            id("spiffe://east.lab/ISTHMUS/GATEWAY".into())?,
+            "not_a_workload",
+        ),
+        (
+            "the id of a trust domain",
+            id("spiffe://east.lab".into())?,
+            "bad_certificate",
+        ),
     ])
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_certificates_are_refused_and_counted() -> anyhow::Result<()> {
     let lab = start_small_lab().await?;
-    let (east, west) = (Forger::from_cluster(&lab, "east")?, Forger::from_cluster(&lab, "west")?);
+    let (east, west) = (
+        Forger::from_cluster(&lab, "east")?,
+        Forger::from_cluster(&lab, "west")?,
+    );
     let west_gateway = lab.cluster("west")?;
-    let sni = |service: &str| format!("outbound_.{SERVICE_PORT}_._.{service}.demo.svc.clusterset.local");
+    let sni =
+        |service: &str| format!("outbound_.{SERVICE_PORT}_._.{service}.demo.svc.clusterset.local");
     let refusals = async |reason: &str| {
         let labels = format!("reason=\"{reason}\"");
-        lab.observer().metric(west_gateway.gateway_http, "isthmus_gateway_refused_total", &labels).await
+        lab.observer()
+            .metric(
+                west_gateway.gateway_http,
+                "isthmus_gateway_refused_total",
+                &labels,
+            )
+            .await
     };
     let attempt = async |what: &str, config, service: &str, reason: &str| -> anyhow::Result<()> {
         let before = refusals(reason).await?;
@@ -196,9 +296,18 @@ async fn invalid_certificates_are_refused_and_counted() -> anyhow::Result<()> {
         // The gateway counts the refusal after it has sent the alert.
         let counted = || async {
             let more = refusals(reason).await? - before;
-            Ok(if more > 0.5 { Condition::Met(more) } else { Condition::NotMet("not counted".to_owned()) })
+            Ok(if more > 0.5 {
+                Condition::Met(more)
+            } else {
+                Condition::NotMet("not counted".to_owned())
+            })
         };
-        let (counted, _) = wait_until(&format!("{what} to be counted as {reason}"), TIMEOUT, counted).await?;
+        let (counted, _) = wait_until(
+            &format!("{what} to be counted as {reason}"),
+            TIMEOUT,
+            counted,
+        )
+        .await?;
         ensure!(counted < 1.5, "{what}: counted {counted} times as {reason}");
         println!("{what}: {alert}, counted as {reason}");
         Ok(())
@@ -207,18 +316,47 @@ async fn invalid_certificates_are_refused_and_counted() -> anyhow::Result<()> {
     // The unmodified certificate is accepted.
     let valid = client(&lab, Some(east.sign(|_| ())?), &["istio"])?;
     let result = call_with(valid, west_gateway.gateway, &sni("echo")).await?;
-    ensure!(result.answer.as_ref().is_ok_and(|text| text.starts_with("HTTP/1.1 200")), "{:?}", result.answer);
+    ensure!(
+        result
+            .answer
+            .as_ref()
+            .is_ok_and(|text| text.starts_with("HTTP/1.1 200")),
+        "{:?}",
+        result.answer
+    );
     let gateway: SpiffeId = "spiffe://west.lab/isthmus/gateway".parse()?;
-    assert_eq!(result.server.context("the gateway presented no certificate")?, gateway);
+    assert_eq!(
+        result
+            .server
+            .context("the gateway presented no certificate")?,
+        gateway
+    );
 
     for (what, credentials, reason) in cases(&east, &west)? {
         attempt(what, client(&lab, credentials, &["istio"])?, "echo", reason).await?;
     }
     let valid = || east.sign(|_| ()).map(Some);
-    attempt("a service that is not exported", client(&lab, valid()?, &["istio"])?, "private", "unknown_name")
-        .await?;
-    attempt("another protocol", client(&lab, valid()?, &["smtp"])?, "echo", "wrong_alpn").await?;
-    attempt("no protocol", client(&lab, valid()?, &[])?, "echo", "wrong_alpn").await?;
+    attempt(
+        "a service that is not exported",
+        client(&lab, valid()?, &["istio"])?,
+        "private",
+        "unknown_name",
+    )
+    .await?;
+    attempt(
+        "another protocol",
+        client(&lab, valid()?, &["smtp"])?,
+        "echo",
+        "wrong_alpn",
+    )
+    .await?;
+    attempt(
+        "no protocol",
+        client(&lab, valid()?, &[])?,
+        "echo",
+        "wrong_alpn",
+    )
+    .await?;
 
     // The gateway issues no session tickets, because a resumed session would skip the verification.
     let config = client(&lab, valid()?, &["istio"])?;

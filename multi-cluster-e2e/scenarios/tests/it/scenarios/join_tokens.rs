@@ -38,9 +38,15 @@ async fn join(lab: &Lab, name: &str, token: &str, texts: &[&str]) -> anyhow::Res
     let check = || async {
         let log = std::fs::read_to_string(lab.layout().log(name)).unwrap_or_default();
         let found = texts.iter().any(|text| log.contains(text));
-        Ok(if found { Condition::Met(()) } else { Condition::NotMet(log) })
+        Ok(if found {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(log)
+        })
     };
-    wait_until(&format!("{name} to log one of {texts:?}"), TIMEOUT, check).await.map(drop)
+    wait_until(&format!("{name} to log one of {texts:?}"), TIMEOUT, check)
+        .await
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -57,7 +63,11 @@ async fn join_token_is_valid_once_for_its_cluster_until_it_expires() -> anyhow::
     let short = operator.create_token(&north, 1).await?;
     let expired = || async {
         let now = operator.catalog(None).await?.leader_time;
-        Ok(if now > short.expires { Condition::Met(()) } else { Condition::NotMet(now.to_string()) })
+        Ok(if now > short.expires {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(now.to_string())
+        })
     };
     wait_until("the token to expire", TIMEOUT, expired).await?;
     join(&lab, "late", &short.token, &["expired"]).await?;
@@ -68,8 +78,18 @@ async fn join_token_is_valid_once_for_its_cluster_until_it_expires() -> anyhow::
     // A token of another clusterset has the fingerprint of another CA, so the agent does not send it to these servers.
     let (begin, _) = valid.rsplit_once('.').unwrap_or_default();
     let foreign = ca::new_ca(&lab.topology().clusterset)?.fingerprint_hex();
-    join(&lab, "foreign", &format!("{begin}.{foreign}"), &["belongs to another clusterset"]).await?;
+    join(
+        &lab,
+        "foreign",
+        &format!("{begin}.{foreign}"),
+        &["belongs to another clusterset"],
+    )
+    .await?;
 
-    assert_eq!(answering_cluster(&lab, "east", "echo").await?, "west", "other clusters were affected");
+    assert_eq!(
+        answering_cluster(&lab, "east", "echo").await?,
+        "west",
+        "other clusters were affected"
+    );
     lab.down().await
 }

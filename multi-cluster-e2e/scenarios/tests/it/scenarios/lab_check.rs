@@ -9,9 +9,15 @@ async fn lab_check_passes_with_a_shared_root() -> anyhow::Result<()> {
         println!("{result}");
         Ok(())
     };
-    let passed =
-        run(&CheckOptions { require_envoy: true, trust: Trust::Shared }, &|line| println!("{line}"), print)
-            .await?;
+    let passed = run(
+        &CheckOptions {
+            require_envoy: true,
+            trust: Trust::Shared,
+        },
+        &|line| println!("{line}"),
+        print,
+    )
+    .await?;
     assert!(passed, "the last step above failed");
     Ok(())
 }

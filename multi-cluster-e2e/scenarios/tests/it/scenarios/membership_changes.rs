@@ -6,9 +6,12 @@ use multi_cluster_e2e_torture::federation::{Federation, FederationSpec};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn federation_grows_from_one_to_five_servers_and_shrinks_to_three() -> anyhow::Result<()> {
-    let mut federation =
-        Federation::up(&FederationSpec { servers: 1, switch_servers: true, ..FederationSpec::default() })
-            .await?;
+    let mut federation = Federation::up(&FederationSpec {
+        servers: 1,
+        switch_servers: true,
+        ..FederationSpec::default()
+    })
+    .await?;
     let changed = change_members(&mut federation).await;
     let history = federation.recorder.history();
     federation.down().await?;
@@ -17,7 +20,10 @@ async fn federation_grows_from_one_to_five_servers_and_shrinks_to_three() -> any
     let report = check(&history);
     assert_eq!(report.violations, []);
     assert_eq!(report.counts.refused, 0);
-    assert_eq!(report.counts.proposed, report.counts.acknowledged, "a write was not acknowledged");
+    assert_eq!(
+        report.counts.proposed, report.counts.acknowledged,
+        "a write was not acknowledged"
+    );
     Ok(())
 }
 
@@ -39,7 +45,10 @@ async fn change_members(federation: &mut Federation) -> anyhow::Result<()> {
 }
 
 async fn assert_voters(federation: &Federation, expected: &[u64]) -> anyhow::Result<()> {
-    let listed = federation.servers.run_isthmus(&["members", "list", "-o", "json"]).await?;
+    let listed = federation
+        .servers
+        .run_isthmus(&["members", "list", "-o", "json"])
+        .await?;
     let listed: serde_json::Value = serde_json::from_str(&listed)?;
     let mut voters: Vec<u64> = listed["members"]
         .as_array()

@@ -7,13 +7,17 @@ use multi_cluster_e2e_lab::wan::check_nat_support;
 use multi_cluster_e2e_scenarios::paths::{
     check_datagrams, check_identities, start_with_paths, wait_reachable,
 };
-use multi_cluster_e2e_scenarios::{DEFAULT_PORTS, TIMEOUT, answering_cluster, retry, run, skip, stop_lab};
+use multi_cluster_e2e_scenarios::{
+    DEFAULT_PORTS, TIMEOUT, answering_cluster, retry, run, skip, stop_lab,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 fn has_real_nat() -> anyhow::Result<bool> {
-    let support = check_nat_support().map(Some).or_else(|error| skip(&format!("{error:#}")))?;
+    let support = check_nat_support()
+        .map(Some)
+        .or_else(|error| skip(&format!("{error:#}")))?;
     Ok(support.is_some())
 }
 
@@ -27,7 +31,11 @@ async fn cluster_behind_nat_exports_with_identities_and_scopes() -> anyhow::Resu
     let lab = start_with_paths(&["west"], &[]).await?;
     wait_reachable(&lab, "echo").await?;
     assert_eq!(answering_cluster(&lab, "south", "reports").await?, "west");
-    let east = lab.cluster("east")?.connectivity.as_ref().context("east has no internal port")?;
+    let east = lab
+        .cluster("east")?
+        .connectivity
+        .as_ref()
+        .context("east has no internal port")?;
     check_identities(&lab, east.internal).await?;
     check_datagrams(&lab).await?;
     stop_lab(&lab).await
@@ -55,7 +63,10 @@ async fn lab_nat_translates_addresses_and_drops_packets_without_state() -> anyho
     let lab = start_with_paths(&["east"], &[]).await?;
     let (east, west) = (lab.cluster("east")?, lab.cluster("west")?);
     let listener = TcpListener::bind((west.gateway.ip(), 0)).await?;
-    let address = (west.advertised_address().ip(), listener.local_addr()?.port());
+    let address = (
+        west.advertised_address().ip(),
+        listener.local_addr()?.port(),
+    );
     let mut client = timeout(TIMEOUT, TcpStream::connect(address)).await??;
     let (mut server, source) = listener.accept().await?;
     assert_eq!(source.ip(), east.advertised_address().ip());
@@ -65,7 +76,10 @@ async fn lab_nat_translates_addresses_and_drops_packets_without_state() -> anyho
     for stream in [&mut client, &mut server] {
         stream.write_u8(1).await?;
     }
-    assert_eq!(tokio::join!(hangs(client.read_u8()), hangs(server.read_u8())), (true, true));
+    assert_eq!(
+        tokio::join!(hangs(client.read_u8()), hangs(server.read_u8())),
+        (true, true)
+    );
     timeout(TIMEOUT, TcpStream::connect(address)).await??;
     stop_lab(&lab).await
 }
@@ -76,10 +90,25 @@ async fn lab_command_reports_whether_nat_is_real() -> anyhow::Result<()> {
     let parent = tempfile::tempdir()?;
     let dir = format!("--dir={}", parent.path().join("lab").display());
     let lab = async |args: &[&str]| run("isthmus-lab", &[args, &[&dir]].concat()).await;
-    let up = lab(&["up", "--detach", "--servers=1", "--nat=east,west", "--relay=south"]).await?;
-    let (flushed, public) = (lab(&["flush-nat", "west"]).await?, lab(&["flush-nat", "south"]).await?);
+    let up = lab(&[
+        "up",
+        "--detach",
+        "--servers=1",
+        "--nat=east,west",
+        "--relay=south",
+    ])
+    .await?;
+    let (flushed, public) = (
+        lab(&["flush-nat", "west"]).await?,
+        lab(&["flush-nat", "south"]).await?,
+    );
     let call = async || {
-        let curl = lab(&["curl", "east", "http://echo.demo.svc.clusterset.local:8080/"]).await?;
+        let curl = lab(&[
+            "curl",
+            "east",
+            "http://echo.demo.svc.clusterset.local:8080/",
+        ])
+        .await?;
         anyhow::ensure!(curl.code == Some(0), "{curl}");
         Ok(())
     };
@@ -88,8 +117,15 @@ async fn lab_command_reports_whether_nat_is_real() -> anyhow::Result<()> {
     lab(&["down"]).await?;
 
     let is_real = check_nat_support().is_ok();
-    let message = if is_real { "east, west behind real NAT" } else { "without real NAT" };
-    assert!(up.code == Some(0) && up.stderr.contains(message) && up.stdout.contains("(relay)"), "{up}");
+    let message = if is_real {
+        "east, west behind real NAT"
+    } else {
+        "without real NAT"
+    };
+    assert!(
+        up.code == Some(0) && up.stderr.contains(message) && up.stdout.contains("(relay)"),
+        "{up}"
+    );
     assert_eq!(flushed.code == Some(0), is_real, "{flushed}");
     assert_eq!(public.code, Some(1), "{public}");
     called

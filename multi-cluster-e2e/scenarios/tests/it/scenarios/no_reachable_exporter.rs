@@ -20,7 +20,9 @@ async fn requests_fail_immediately_without_reachable_exporter() -> anyhow::Resul
     let gateway = lab.cluster("east")?.gateway_http;
     let refusals = async || {
         let unreachable = "reason=\"unreachable\"";
-        lab.observer().metric(gateway, "isthmus_gateway_refused_total", unreachable).await
+        lab.observer()
+            .metric(gateway, "isthmus_gateway_refused_total", unreachable)
+            .await
     };
     for status in [LinkStatus::Reset, LinkStatus::Down] {
         for cluster in ["west", "south"] {
@@ -28,9 +30,14 @@ async fn requests_fail_immediately_without_reachable_exporter() -> anyhow::Resul
         }
         let before = refusals().await?;
         let check = || async {
-            let result =
-                request().await.map_or_else(|error| format!("{error:#}"), |answer| format!("{answer:?}"));
-            Ok(if refusals().await? > before { Condition::Met(result) } else { Condition::NotMet(result) })
+            let result = request()
+                .await
+                .map_or_else(|error| format!("{error:#}"), |answer| format!("{answer:?}"));
+            Ok(if refusals().await? > before {
+                Condition::Met(result)
+            } else {
+                Condition::NotMet(result)
+            })
         };
         let (result, _) = wait_until("a request to be refused", TIMEOUT, check).await?;
         println!("{status:?}: {result}");

@@ -11,15 +11,18 @@ use multi_cluster_e2e_scenarios::{ProgramOutput, run};
 use tokio::process::Command;
 
 /// Creates a self-signed CA certificate and its key. Further arguments change it.
-pub(super) const CREATE: &str =
-    "openssl req -x509 -nodes -subj '/O=Example, Inc./CN=Root' -days 30 -keyout ca-key.pem -out ca-cert.pem";
+pub(super) const CREATE: &str = "openssl req -x509 -nodes -subj '/O=Example, Inc./CN=Root' -days 30 -keyout ca-key.pem -out ca-cert.pem";
 pub(super) const EC: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
 /// Key usage of a CA, which OpenSSL does not add by default.
 pub(super) const KEY_USAGE: &str = "-addext keyUsage=critical,keyCertSign,cRLSign";
 
 /// Runs a shell command in `dir`. A failure is an error.
 pub(super) async fn sh(dir: &Path, line: &str) -> anyhow::Result<String> {
-    let ended = Command::new("sh").args(["-ec", line]).current_dir(dir).output().await?;
+    let ended = Command::new("sh")
+        .args(["-ec", line])
+        .current_dir(dir)
+        .output()
+        .await?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let (out, err) = (text(&ended.stdout), text(&ended.stderr));
     ensure!(ended.status.success(), "{line}: {out}{err}");
@@ -41,7 +44,18 @@ fn path(dir: &Path, name: &str) -> String {
 }
 
 async fn issue(root: &Path, out: &str) -> anyhow::Result<ProgramOutput> {
-    ca(&["issue", "--ca", &path(root, ""), "--clusterset", "lab", "--cluster", "east", "--out", out]).await
+    ca(&[
+        "issue",
+        "--ca",
+        &path(root, ""),
+        "--clusterset",
+        "lab",
+        "--cluster",
+        "east",
+        "--out",
+        out,
+    ])
+    .await
 }
 
 #[tokio::test]
@@ -49,11 +63,24 @@ async fn openssl_verifies_certificates_from_isthmus_ca() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let dir = dir.path();
     for (kind, out) in [("ecdsa-p256", "one"), ("rsa-3072", "other")] {
-        ca_succeeds(&["init", "--clusterset", "lab", "--out", &path(dir, out), "--key", kind]).await?;
+        ca_succeeds(&[
+            "init",
+            "--clusterset",
+            "lab",
+            "--out",
+            &path(dir, out),
+            "--key",
+            kind,
+        ])
+        .await?;
     }
     let east = issue(&dir.join("one"), &path(dir, "east")).await?;
     assert_eq!(east.code, Some(0), "{east}");
-    sh(dir, "openssl verify -x509_strict -CAfile one/root-cert.pem east/ca-cert.pem").await?;
+    sh(
+        dir,
+        "openssl verify -x509_strict -CAfile one/root-cert.pem east/ca-cert.pem",
+    )
+    .await?;
     for clusterset in ["one", "other"] {
         let strict = "openssl verify -x509_strict -purpose sslclient";
         let line = format!(
@@ -62,7 +89,10 @@ async fn openssl_verifies_certificates_from_isthmus_ca() -> anyhow::Result<()> {
         sh(dir, &line).await?;
     }
     let other_root = "openssl verify -CAfile other/root-cert.pem east/ca-cert.pem";
-    assert!(sh(dir, other_root).await.is_err(), "accepted with another root");
+    assert!(
+        sh(dir, other_root).await.is_err(),
+        "accepted with another root"
+    );
     // The path length is zero, so a certificate from an intermediate CA is rejected.
     let key = "openssl req -new -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout";
     let commands = format!(
@@ -73,8 +103,17 @@ async fn openssl_verifies_certificates_from_isthmus_ca() -> anyhow::Result<()> {
          cat below.pem east/ca-cert.pem > above.pem"
     );
     sh(dir, &commands).await?;
-    let refused = sh(dir, "openssl verify -CAfile one/root-cert.pem -untrusted above.pem leaf.pem").await;
-    assert!(refused.unwrap_err().to_string().contains("path length constraint exceeded"));
+    let refused = sh(
+        dir,
+        "openssl verify -CAfile one/root-cert.pem -untrusted above.pem leaf.pem",
+    )
+    .await;
+    assert!(
+        refused
+            .unwrap_err()
+            .to_string()
+            .contains("path length constraint exceeded")
+    );
     Ok(())
 }
 
@@ -94,7 +133,9 @@ async fn cas_created_by_openssl_are_accepted() -> anyhow::Result<()> {
             CREATE.replace("-keyout ca-key.pem ", "")
         ),
         rsa.clone(),
-        format!("{rsa} && openssl rsa -traditional -in ca-key.pem -out pkcs1.pem && mv pkcs1.pem ca-key.pem"),
+        format!(
+            "{rsa} && openssl rsa -traditional -in ca-key.pem -out pkcs1.pem && mv pkcs1.pem ca-key.pem"
+        ),
         // File names of cert-manager.
         format!(
             "{CREATE} {EC} {KEY_USAGE} && cp ca-cert.pem ca.crt && mv ca-cert.pem tls.crt && mv ca-key.pem tls.key"
@@ -108,7 +149,11 @@ async fn cas_created_by_openssl_are_accepted() -> anyhow::Result<()> {
         assert_eq!(inspected.code, Some(0), "{line}: {inspected}");
         let east = issue(dir, &path(dir, "east")).await?;
         assert_eq!(east.code, Some(0), "{line}: {east}");
-        sh(dir, "openssl verify -CAfile east/root-cert.pem east/ca-cert.pem").await?;
+        sh(
+            dir,
+            "openssl verify -CAfile east/root-cert.pem east/ca-cert.pem",
+        )
+        .await?;
     }
     Ok(())
 }
@@ -131,11 +176,19 @@ async fn ca_with_the_name_of_a_company_is_accepted() -> anyhow::Result<()> {
     assert!(ca.matches_anchor(&anchor));
     let request = verify_csr(&PrivateKey::generate()?.csr()?.0)?;
     let id = "spiffe://east.lab/ns/demo/sa/echo".parse()?;
-    let leaf =
-        ca.issue(&request, &id, Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600)))?;
+    let leaf = ca.issue(
+        &request,
+        &id,
+        Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600)),
+    )?;
     std::fs::write(dir.join("anchor.pem"), write_certificates([&anchor]))?;
     std::fs::write(dir.join("leaf.pem"), write_certificates(leaf.first()))?;
-    sh(dir, "openssl verify -x509_strict -CAfile anchor.pem leaf.pem").await.map(drop)
+    sh(
+        dir,
+        "openssl verify -x509_strict -CAfile anchor.pem leaf.pem",
+    )
+    .await
+    .map(drop)
 }
 
 #[tokio::test]
@@ -146,10 +199,22 @@ async fn unusable_cas_are_rejected_with_the_next_step() -> anyhow::Result<()> {
             format!("{CREATE} {EC} -addext basicConstraints=critical,CA:FALSE"),
             "use the certificate that signed it",
         ),
-        (format!("{CREATE} {EC} -addext keyUsage=critical,cRLSign"), "reissue it with that key usage"),
-        (format!("{CREATE} {KEY_USAGE} -newkey rsa:1024"), "RSA of 2048 bits or more"),
-        (format!("{CREATE} {KEY_USAGE} -newkey ed25519"), "reissue it with ECDSA"),
-        (format!("{CREATE} {EC} {KEY_USAGE} -sha1"), "reissue it with SHA-256 or better"),
+        (
+            format!("{CREATE} {EC} -addext keyUsage=critical,cRLSign"),
+            "reissue it with that key usage",
+        ),
+        (
+            format!("{CREATE} {KEY_USAGE} -newkey rsa:1024"),
+            "RSA of 2048 bits or more",
+        ),
+        (
+            format!("{CREATE} {KEY_USAGE} -newkey ed25519"),
+            "reissue it with ECDSA",
+        ),
+        (
+            format!("{CREATE} {EC} {KEY_USAGE} -sha1"),
+            "reissue it with SHA-256 or better",
+        ),
         (
             format!("{valid} -addext basicConstraints=critical,CA:TRUE,pathlen:0"),
             "reissue it with a larger path length",
@@ -167,11 +232,19 @@ async fn unusable_cas_are_rejected_with_the_next_step() -> anyhow::Result<()> {
             "decrypt it first",
         ),
         (
-            format!("{valid} && cp ca-cert.pem one && {valid} && cat ca-cert.pem one > cert-chain.pem"),
+            format!(
+                "{valid} && cp ca-cert.pem one && {valid} && cat ca-cert.pem one > cert-chain.pem"
+            ),
             "the file must contain only",
         ),
-        (format!("{valid} && echo nonsense > ca-cert.pem"), "no certificate"),
-        (format!("{valid} && echo nonsense > ca-key.pem"), "no readable private key"),
+        (
+            format!("{valid} && echo nonsense > ca-cert.pem"),
+            "no certificate",
+        ),
+        (
+            format!("{valid} && echo nonsense > ca-key.pem"),
+            "no readable private key",
+        ),
     ];
     for (line, message) in cases {
         let dir = tempfile::tempdir()?;
@@ -180,10 +253,18 @@ async fn unusable_cas_are_rejected_with_the_next_step() -> anyhow::Result<()> {
         let secret = std::fs::read_to_string(dir.join("ca-key.pem"))?;
         let refused = issue(dir, &path(dir, "east")).await?;
         assert_eq!(refused.code, Some(1), "{line}: {refused}");
-        assert!(refused.stderr.contains(message), "{line}: {message:?} is not in {refused}");
+        assert!(
+            refused.stderr.contains(message),
+            "{line}: {message:?} is not in {refused}"
+        );
         let output = refused.to_string();
-        let lines = secret.lines().filter(|line| line.len() > 20 && !line.starts_with('-'));
-        assert!(lines.into_iter().all(|line| !output.contains(line)), "the output contains a private key");
+        let lines = secret
+            .lines()
+            .filter(|line| line.len() > 20 && !line.starts_with('-'));
+        assert!(
+            lines.into_iter().all(|line| !output.contains(line)),
+            "the output contains a private key"
+        );
         assert!(!dir.join("east").exists(), "files were created");
     }
     Ok(())

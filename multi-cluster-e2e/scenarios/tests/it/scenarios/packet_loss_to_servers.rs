@@ -14,14 +14,17 @@ async fn packet_loss_to_the_servers_moves_no_traffic() -> anyhow::Result<()> {
         loss: Some("30%".parse()?),
         ..QualityChange::default()
     };
-    lab.wan()?.change(["west", "servers"], &LinkChange::Quality(quality))?;
+    lab.wan()?
+        .change(["west", "servers"], &LinkChange::Quality(quality))?;
     let operator = lab.operator()?;
     // Without renewals, the lease of west would expire in this time.
     let start = operator.status().await?.leader_unix_millis;
     while operator.status().await?.leader_unix_millis < start + 15_000 {
         let mut west = 0;
         for _ in 0..REQUESTS {
-            let response = lab.curl("east", "http://echo.demo.svc.clusterset.local:8080/").await?;
+            let response = lab
+                .curl("east", "http://echo.demo.svc.clusterset.local:8080/")
+                .await?;
             west += usize::from(response.backend()?.cluster == "west");
         }
         assert!(west > 0, "west responded to none of {REQUESTS} requests");

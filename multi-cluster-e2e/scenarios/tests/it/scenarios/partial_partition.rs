@@ -5,7 +5,8 @@ use multi_cluster_e2e_lab::lab::Lab;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 use multi_cluster_e2e_lab::wan::LinkStatus;
 use multi_cluster_e2e_scenarios::failover::{
-    Proxy, set_link, start_clients, start_two_exporters, unanswered, wait_all_answered_by, wait_answered_by,
+    Proxy, set_link, start_clients, start_two_exporters, unanswered, wait_all_answered_by,
+    wait_answered_by,
 };
 use multi_cluster_e2e_scenarios::{TIMEOUT, run_isthmus};
 
@@ -15,10 +16,22 @@ async fn wait_alive(lab: &Lab, alive: bool) -> anyhow::Result<()> {
         let output = run_isthmus(lab, &["clusters", "-o", "json"]).await?;
         let status: serde_json::Value = serde_json::from_str(&output.stdout)?;
         let clusters = status["clusters"].as_array().into_iter().flatten();
-        let met = clusters.filter(|cluster| cluster["id"] == "west").any(|west| west["alive"] == alive);
-        Ok(if met { Condition::Met(()) } else { Condition::NotMet(status.to_string()) })
+        let met = clusters
+            .filter(|cluster| cluster["id"] == "west")
+            .any(|west| west["alive"] == alive);
+        Ok(if met {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(status.to_string())
+        })
     };
-    wait_until(&format!("the servers to report west with alive = {alive}"), TIMEOUT, check).await.map(drop)
+    wait_until(
+        &format!("the servers to report west with alive = {alive}"),
+        TIMEOUT,
+        check,
+    )
+    .await
+    .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,6 +63,10 @@ async fn cluster_reachable_only_by_the_servers_gets_no_requests() -> anyhow::Res
     set_link(&lab, ["east", "west"], LinkStatus::Up)?;
     wait_answered_by(&lab, "west").await?;
     let records = journal.stop().await;
-    assert!(unanswered(&records).is_empty(), "{:?}", unanswered(&records));
+    assert!(
+        unanswered(&records).is_empty(),
+        "{:?}",
+        unanswered(&records)
+    );
     lab.down().await
 }

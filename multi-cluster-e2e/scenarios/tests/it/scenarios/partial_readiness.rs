@@ -14,7 +14,11 @@ fn set_pods(lab: &Lab, pods: u8) -> anyhow::Result<()> {
     let mut manifest = lab.sample_manifest("east", SERVICE)?;
     let first = manifest.pods[0].clone();
     let unready = |number: u8| {
-        let mut pod = PodEntry { name: format!("{SERVICE}-{number}"), ready: false, ..first.clone() };
+        let mut pod = PodEntry {
+            name: format!("{SERVICE}-{number}"),
+            ready: false,
+            ..first.clone()
+        };
         pod.address.set_ip([127, 0, 0, number].into());
         pod
     };
@@ -29,11 +33,20 @@ async fn unready_endpoints_move_a_proportional_share_of_requests() -> anyhow::Re
     // 50 % are ready and the threshold is 70 %, so 5 of 7 requests stay. Of 400, 65 to 164 move, except once in a
     // million runs.
     set_pods(&lab, 2)?;
-    println!("2 of 7 requests moved after {:?}", wait_west_count(&lab, SERVICE, 65..=164).await?);
+    println!(
+        "2 of 7 requests moved after {:?}",
+        wait_west_count(&lab, SERVICE, 65..=164).await?
+    );
     // 25 % are ready, so 5 of 14 requests stay.
     set_pods(&lab, 4)?;
-    println!("9 of 14 requests moved after {:?}", wait_west_count(&lab, SERVICE, 209..=305).await?);
+    println!(
+        "9 of 14 requests moved after {:?}",
+        wait_west_count(&lab, SERVICE, 209..=305).await?
+    );
     set_pods(&lab, 1)?;
-    println!("all requests returned after {:?}", wait_west_count(&lab, SERVICE, 0..=0).await?);
+    println!(
+        "all requests returned after {:?}",
+        wait_west_count(&lab, SERVICE, 0..=0).await?
+    );
     lab.down().await
 }

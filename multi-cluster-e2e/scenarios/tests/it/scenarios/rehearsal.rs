@@ -3,12 +3,19 @@
 use anyhow::{Context, ensure};
 use multi_cluster_e2e_lab::lab::Lab;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
-use multi_cluster_e2e_scenarios::{ProgramOutput, TIMEOUT, answering_cluster, run_isthmus, start_small_lab};
+use multi_cluster_e2e_scenarios::{
+    ProgramOutput, TIMEOUT, answering_cluster, run_isthmus, start_small_lab,
+};
 
 /// Rehearses a failure of `west` with this check command.
 async fn rehearse(lab: &Lab, check: &str) -> anyhow::Result<ProgramOutput> {
-    run_isthmus(lab, &["failover", "rehearse", "west", "--over", "2s", "--hold", "2s", "--check", check])
-        .await
+    run_isthmus(
+        lab,
+        &[
+            "failover", "rehearse", "west", "--over", "2s", "--hold", "2s", "--check", check,
+        ],
+    )
+    .await
 }
 
 /// Waits until `west` responds to its own clients.
@@ -21,7 +28,9 @@ async fn wait_undrained(lab: &Lab) -> anyhow::Result<()> {
             Condition::NotMet(format!("{cluster} responded"))
         })
     };
-    wait_until("west to be undrained", TIMEOUT, check).await.map(drop)
+    wait_until("west to be undrained", TIMEOUT, check)
+        .await
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -30,9 +39,16 @@ async fn rehearsal_undrains_the_cluster_and_aborts_on_a_failed_check() -> anyhow
     ensure!(answering_cluster(&lab, "west", "whoami").await? == "west");
     // West is the only exporter of some services, so it cannot be drained.
     let rejected = rehearse(&lab, "true").await?;
-    ensure!(rejected.code == Some(1) && rejected.stderr.contains("no other cluster serves"), "{rejected}");
+    ensure!(
+        rejected.code == Some(1) && rejected.stderr.contains("no other cluster serves"),
+        "{rejected}"
+    );
     for service in ["echo", "peers", "reports"] {
-        std::fs::remove_file(lab.layout().manifests("west").join(format!("{service}.yaml")))?;
+        std::fs::remove_file(
+            lab.layout()
+                .manifests("west")
+                .join(format!("{service}.yaml")),
+        )?;
     }
     let withdrawn = || async {
         let count = lab.operator()?.catalog(None).await?.view.exports.len();
@@ -45,7 +61,10 @@ async fn rehearsal_undrains_the_cluster_and_aborts_on_a_failed_check() -> anyhow
     wait_until("only whoami to be exported", TIMEOUT, withdrawn).await?;
 
     let passed = rehearse(&lab, "true").await?;
-    ensure!(passed.code == Some(0) && passed.stdout.contains("cluster west can be drained"), "{passed}");
+    ensure!(
+        passed.code == Some(0) && passed.stdout.contains("cluster west can be drained"),
+        "{passed}"
+    );
     wait_undrained(&lab).await?;
 
     // This check fails when another cluster responds.
@@ -58,8 +77,18 @@ async fn rehearsal_undrains_the_cluster_and_aborts_on_a_failed_check() -> anyhow
     let check = format!("curl -fsS --max-time 2 http://{vip}:8080/ | grep -q west");
     let failed = rehearse(&lab, &check).await?;
     ensure!(failed.code == Some(1), "{failed}");
-    ensure!(failed.stdout.contains("Rehearsal aborted: 1 check(s) failed"), "{failed}");
-    ensure!(failed.stderr.contains("undraining cluster west immediately"), "{failed}");
+    ensure!(
+        failed
+            .stdout
+            .contains("Rehearsal aborted: 1 check(s) failed"),
+        "{failed}"
+    );
+    ensure!(
+        failed
+            .stderr
+            .contains("undraining cluster west immediately"),
+        "{failed}"
+    );
     wait_undrained(&lab).await?;
     lab.down().await
 }

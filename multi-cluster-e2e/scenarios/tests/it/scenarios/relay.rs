@@ -17,10 +17,15 @@ const PATH_BYTES: u32 = 30_000;
 
 /// Waits until the relay carries all of several large responses from `west`, or none of them.
 async fn wait_relayed(lab: &Lab, proxy: Proxy, expected: bool) -> anyhow::Result<()> {
-    let (relay, path) =
-        (lab.cluster("south")?.gateway_http, "/".to_owned() + &"x".repeat(PATH_BYTES as usize));
+    let (relay, path) = (
+        lab.cluster("south")?.gateway_http,
+        "/".to_owned() + &"x".repeat(PATH_BYTES as usize),
+    );
     let labels = r#"peer="west",flow="to_client""#;
-    let forwarded = || lab.observer().metric(relay, "isthmus_gateway_forwarded_bytes_total", labels);
+    let forwarded = || {
+        lab.observer()
+            .metric(relay, "isthmus_gateway_forwarded_bytes_total", labels)
+    };
     let call_repeatedly = async || {
         let before = forwarded().await?;
         for _ in 0..5 {
@@ -28,12 +33,20 @@ async fn wait_relayed(lab: &Lab, proxy: Proxy, expected: bool) -> anyhow::Result
         }
         let responses = (forwarded().await? - before) / f64::from(PATH_BYTES);
         ensure!(
-            if expected { responses >= 5.0 } else { responses < 1.0 },
+            if expected {
+                responses >= 5.0
+            } else {
+                responses < 1.0
+            },
             "the relay carried {responses:.1} responses"
         );
         Ok(())
     };
-    let route = if expected { "the relay" } else { "the direct path" };
+    let route = if expected {
+        "the relay"
+    } else {
+        "the direct path"
+    };
     retry(&format!("the {proxy:?} to use {route}"), call_repeatedly).await
 }
 
@@ -79,7 +92,11 @@ async fn connections_work_again_after_relay_restarts() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn relay_takes_over_cut_link_until_it_heals() -> anyhow::Result<()> {
     let lab = start_with_paths(&[], &["south"]).await?;
-    for (status, is_relayed) in [(LinkStatus::Up, false), (LinkStatus::Down, true), (LinkStatus::Up, false)] {
+    for (status, is_relayed) in [
+        (LinkStatus::Up, false),
+        (LinkStatus::Down, true),
+        (LinkStatus::Up, false),
+    ] {
         set_link(&lab, EAST_WEST, status)?;
         for proxy in proxies() {
             wait_relayed(&lab, proxy, is_relayed).await?;
@@ -98,7 +115,10 @@ async fn relay_outside_allowed_regions_carries_nothing() -> anyhow::Result<()> {
     let expect_failures = async || {
         for proxy in proxies() {
             let response = call(&lab, proxy, "echo").await;
-            ensure!(response.is_err(), "the {proxy:?} used the relay: {response:?}");
+            ensure!(
+                response.is_err(),
+                "the {proxy:?} used the relay: {response:?}"
+            );
         }
         Ok(())
     };
@@ -121,10 +141,17 @@ async fn relay_and_cluster_behind_it_share_requests() -> anyhow::Result<()> {
             for _ in 0..20 {
                 west += u32::from(call(&lab, proxy, "echo").await?.cluster == "west");
             }
-            ensure!((5..=15).contains(&west), "west responded to {west} of 20 requests");
+            ensure!(
+                (5..=15).contains(&west),
+                "west responded to {west} of 20 requests"
+            );
             Ok(())
         };
-        retry(&format!("the {proxy:?} to use both exporters"), call_repeatedly).await?;
+        retry(
+            &format!("the {proxy:?} to use both exporters"),
+            call_repeatedly,
+        )
+        .await?;
     }
     stop_lab(&lab).await
 }

@@ -6,24 +6,45 @@ use multi_cluster_e2e_lab::plan::LabSpec;
 use multi_cluster_e2e_scenarios::{run_isthmus, start_lab};
 use serde_json::json;
 
-use self::pods::{Pod, REQUESTS, answers, export, resource, save, set_traffic_policy, wait_answered_by};
+use self::pods::{
+    Pod, REQUESTS, answers, export, resource, save, set_traffic_policy, wait_answered_by,
+};
 use super::gateway_drain::start_second_gateway;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn envoy_balances_remote_pods_also_during_a_rollout_without_servers() -> anyhow::Result<()> {
-    let lab = start_lab(&["east", "west"], LabSpec { envoy: true, ..LabSpec::default() }).await?;
-    let (a, b, mut c) = (Pod::start("a", 1).await?, Pod::start("b", 2).await?, Pod::start("c", 3).await?);
+    let lab = start_lab(
+        &["east", "west"],
+        LabSpec {
+            envoy: true,
+            ..LabSpec::default()
+        },
+    )
+    .await?;
+    let (a, b, mut c) = (
+        Pod::start("a", 1).await?,
+        Pod::start("b", 2).await?,
+        Pod::start("c", 3).await?,
+    );
     export(&lab, "west", &[&a, &b, &c])?;
     wait_answered_by(&lab, &[&a, &b, &c]).await?;
     let counts = answers(&lab).await?;
-    assert!(counts.values().all(|count| *count > REQUESTS / 6), "{counts:?}");
+    assert!(
+        counts.values().all(|count| *count > REQUESTS / 6),
+        "{counts:?}"
+    );
 
     c.ready = false;
     export(&lab, "west", &[&a, &b, &c])?;
     wait_answered_by(&lab, &[&a, &b]).await?;
-    let explained = run_isthmus(&lab, &["explain", "demo/web", "--from", "east"]).await?.stdout;
+    let explained = run_isthmus(&lab, &["explain", "demo/web", "--from", "east"])
+        .await?
+        .stdout;
     assert_eq!(
-        (explained.matches("  not ready  ").count(), explained.matches("  ready  ").count()),
+        (
+            explained.matches("  not ready  ").count(),
+            explained.matches("  ready  ").count()
+        ),
         (1, 2),
         "{explained}"
     );
@@ -41,13 +62,27 @@ async fn envoy_balances_remote_pods_also_during_a_rollout_without_servers() -> a
 
 #[tokio::test(flavor = "multi_thread")]
 async fn errors_and_localities_move_requests_between_clusters() -> anyhow::Result<()> {
-    let lab = start_lab(&["east", "west", "south"], LabSpec { envoy: true, ..LabSpec::default() }).await?;
-    let (a, mut b, south) =
-        (Pod::start("a", 1).await?, Pod::start("b", 2).await?, Pod::start("south", 1).await?);
+    let lab = start_lab(
+        &["east", "west", "south"],
+        LabSpec {
+            envoy: true,
+            ..LabSpec::default()
+        },
+    )
+    .await?;
+    let (a, mut b, south) = (
+        Pod::start("a", 1).await?,
+        Pod::start("b", 2).await?,
+        Pod::start("south", 1).await?,
+    );
     b.zone = "b";
     export(&lab, "west", &[&a, &b])?;
     export(&lab, "south", &[&south])?;
-    let order = resource("isthmus.dev/v1alpha1", "FailoverPolicy", json!({"clusters": ["west", "south"]}));
+    let order = resource(
+        "isthmus.dev/v1alpha1",
+        "FailoverPolicy",
+        json!({"clusters": ["west", "south"]}),
+    );
     save(&lab, "east", "failover.yaml", &[order])?;
     set_traffic_policy(
         &lab,
@@ -61,14 +96,23 @@ async fn errors_and_localities_move_requests_between_clusters() -> anyhow::Resul
     b.set_failing(false);
     wait_answered_by(&lab, &[&a, &b]).await?;
 
-    let set_locality =
-        |setting| set_traffic_policy(&lab, json!({"loadBalancer": {"localityLbSetting": setting}}));
+    let set_locality = |setting| {
+        set_traffic_policy(
+            &lab,
+            json!({"loadBalancer": {"localityLbSetting": setting}}),
+        )
+    };
     set_locality(json!({"failoverPriority": ["topology.kubernetes.io/zone=b"]}))?;
     wait_answered_by(&lab, &[&b]).await?;
     set_locality(json!({"failover": [{"from": "lab-east", "to": "lab-south"}]}))?;
     // The FailoverPolicy takes precedence.
     wait_answered_by(&lab, &[&a, &b]).await?;
-    save(&lab, "east", "failover.yaml", &[resource("v1", "ConfigMap", json!({}))])?;
+    save(
+        &lab,
+        "east",
+        "failover.yaml",
+        &[resource("v1", "ConfigMap", json!({}))],
+    )?;
     wait_answered_by(&lab, &[&south]).await?;
     set_locality(
         json!({"distribute": [{"from": "lab-east/*", "to": {"lab-west/b/*": 75, "lab-south/*": 25}}]}),
@@ -81,7 +125,14 @@ async fn errors_and_localities_move_requests_between_clusters() -> anyhow::Resul
 
 #[tokio::test(flavor = "multi_thread")]
 async fn envoy_reaches_remote_pods_through_the_remaining_gateway() -> anyhow::Result<()> {
-    let lab = start_lab(&["east", "west"], LabSpec { envoy: true, ..LabSpec::default() }).await?;
+    let lab = start_lab(
+        &["east", "west"],
+        LabSpec {
+            envoy: true,
+            ..LabSpec::default()
+        },
+    )
+    .await?;
     start_second_gateway(&lab, lab.cluster("west")?).await?;
     let (a, b) = (Pod::start("a", 1).await?, Pod::start("b", 2).await?);
     export(&lab, "west", &[&a, &b])?;

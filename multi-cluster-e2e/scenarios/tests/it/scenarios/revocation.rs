@@ -19,7 +19,13 @@ async fn open_connections(lab: &Lab) -> anyhow::Result<Load> {
     assert_eq!(answering_cluster(lab, "east", "echo").await?, "west");
     let vips = lab.dig("east", HOST, "A").await?.addresses();
     let dial = (vips[0], 8080).into();
-    Load::start(LoadSpec { dial, host: HOST.to_owned(), connections: CONNECTIONS, rate: 100 }).await
+    Load::start(LoadSpec {
+        dial,
+        host: HOST.to_owned(),
+        connections: CONNECTIONS,
+        rate: 100,
+    })
+    .await
 }
 
 /// Waits until all connections are closed, and returns the time since `start`.
@@ -31,7 +37,10 @@ async fn wait_closed(load: &Load, start: Instant) -> anyhow::Result<Duration> {
             _ => Condition::NotMet(format!("{} closed", result.dropped)),
         })
     };
-    Ok(wait_until("all connections to be closed", TIMEOUT, check).await?.0 - start)
+    Ok(wait_until("all connections to be closed", TIMEOUT, check)
+        .await?
+        .0
+        - start)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,18 +48,35 @@ async fn revoked_identity_is_refused_until_the_revocation_is_lifted() -> anyhow:
     let (lab, mut durations_ms) = (start_small_lab().await?, Vec::new());
     let operator = lab.operator()?;
     let identity = "spiffe://east.lab/isthmus/gateway".to_owned();
-    let revoke = RevokeRequest { identity, ..RevokeRequest::default() };
+    let revoke = RevokeRequest {
+        identity,
+        ..RevokeRequest::default()
+    };
     for _ in 0..ROUNDS {
         let load = open_connections(&lab).await?;
         operator.revoke(&revoke).await?;
         durations_ms.push(wait_closed(&load, Instant::now()).await?.as_millis());
         load.stop().await;
-        assert!(lab.curl("east", &format!("http://{HOST}:8080/")).await.is_err());
-        operator.revoke(&RevokeRequest { lift: true, ..revoke.clone() }).await?;
+        assert!(
+            lab.curl("east", &format!("http://{HOST}:8080/"))
+                .await
+                .is_err()
+        );
+        operator
+            .revoke(&RevokeRequest {
+                lift: true,
+                ..revoke.clone()
+            })
+            .await?;
     }
     println!("{CONNECTIONS} connections were closed after these times in ms: {durations_ms:?}");
     let gateway = lab.cluster("west")?.gateway_http;
-    assert!(lab.observer().metric(gateway, "isthmus_gateway_refused_total", "revoked").await? > 0.0);
+    assert!(
+        lab.observer()
+            .metric(gateway, "isthmus_gateway_refused_total", "revoked")
+            .await?
+            > 0.0
+    );
     assert_eq!(answering_cluster(&lab, "east", "echo").await?, "west");
     lab.down().await
 }
@@ -59,18 +85,36 @@ async fn revoked_identity_is_refused_until_the_revocation_is_lifted() -> anyhow:
 async fn removed_cluster_is_refused_until_it_joins_again() -> anyhow::Result<()> {
     let lab = start_small_lab().await?;
     let (load, operator) = (open_connections(&lab).await?, lab.operator()?);
-    operator.remove_cluster(&RemoveClusterRequest { cluster: "east".to_owned() }).await?;
+    operator
+        .remove_cluster(&RemoveClusterRequest {
+            cluster: "east".to_owned(),
+        })
+        .await?;
     let duration = wait_closed(&load, Instant::now()).await?;
-    println!("{CONNECTIONS} connections were closed after {} ms", duration.as_millis());
+    println!(
+        "{CONNECTIONS} connections were closed after {} ms",
+        duration.as_millis()
+    );
     load.stop().await;
-    assert!(lab.curl("east", &format!("http://{HOST}:8080/")).await.is_err());
+    assert!(
+        lab.curl("east", &format!("http://{HOST}:8080/"))
+            .await
+            .is_err()
+    );
 
     // The agent reports that its certificate is revoked, and joins again with a new token.
     let east = lab.cluster("east")?;
     let reported = || async {
         let status = lab.observer().status(east.agent_http).await?;
-        let problem = status["upstream"]["problem"].as_str().unwrap_or_default().to_owned();
-        Ok(if problem.contains("is revoked") { Condition::Met(()) } else { Condition::NotMet(problem) })
+        let problem = status["upstream"]["problem"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned();
+        Ok(if problem.contains("is revoked") {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(problem)
+        })
     };
     wait_until("the agent of east to report the removal", TIMEOUT, reported).await?;
     let token = run_isthmus(&lab, &["token", "create", "--cluster", "east"]).await?;

@@ -9,8 +9,11 @@ use multi_cluster_e2e_torture::federation::{Federation, FederationSpec};
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_restart_fails_no_write_and_resends_no_snapshot() -> anyhow::Result<()> {
     // Watches change servers only when theirs stops.
-    let mut federation =
-        Federation::up(&FederationSpec { switch_servers: false, ..FederationSpec::default() }).await?;
+    let mut federation = Federation::up(&FederationSpec {
+        switch_servers: false,
+        ..FederationSpec::default()
+    })
+    .await?;
     let revisions = rolling_restart(&mut federation).await;
     let history = federation.recorder.history();
     federation.down().await?;
@@ -19,9 +22,15 @@ async fn rolling_restart_fails_no_write_and_resends_no_snapshot() -> anyhow::Res
     let report = check(&history);
     assert_eq!(report.violations, []);
     assert_eq!(report.counts.refused, 0);
-    assert_eq!(report.counts.proposed, report.counts.acknowledged, "a write was not acknowledged");
+    assert_eq!(
+        report.counts.proposed, report.counts.acknowledged,
+        "a write was not acknowledged"
+    );
     assert!(after > before, "no write during the restarts");
-    let repeated: Vec<_> = snapshots(&history).into_iter().filter(|(_, count)| *count > 1).collect();
+    let repeated: Vec<_> = snapshots(&history)
+        .into_iter()
+        .filter(|(_, count)| *count > 1)
+        .collect();
     assert_eq!(repeated, [], "a second snapshot was sent");
     Ok(())
 }

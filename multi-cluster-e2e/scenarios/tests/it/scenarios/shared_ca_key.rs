@@ -9,9 +9,19 @@ use super::openssl::{CREATE, EC, KEY_USAGE, sh};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clusters_with_the_same_ca_key_are_reported() -> anyhow::Result<()> {
-    let lab = start_lab(&["east", "west"], LabSpec { trust: Trust::Shared, ..LabSpec::default() }).await?;
+    let lab = start_lab(
+        &["east", "west"],
+        LabSpec {
+            trust: Trust::Shared,
+            ..LabSpec::default()
+        },
+    )
+    .await?;
     assert!(
-        !run_isthmus(&lab, &["status"]).await?.stdout.contains("CA key"),
+        !run_isthmus(&lab, &["status"])
+            .await?
+            .stdout
+            .contains("CA key"),
         "a shared root is no shared key"
     );
     let dir = tempfile::tempdir()?;
@@ -26,15 +36,28 @@ async fn clusters_with_the_same_ca_key_are_reported() -> anyhow::Result<()> {
     for command in [&["status"][..], &["trust", "status"]] {
         let reported = || async {
             let text = run_isthmus(&lab, command).await?.stdout;
-            Ok(if text.contains(expected) { Condition::Met(()) } else { Condition::NotMet(text) })
+            Ok(if text.contains(expected) {
+                Condition::Met(())
+            } else {
+                Condition::NotMet(text)
+            })
         };
         wait_until("the shared CA key to be reported", TIMEOUT, reported).await?;
     }
     let logged = || async {
         let log = std::fs::read_to_string(lab.layout().log("east-agent"))?;
         let reported = log.contains("other clusters use the CA key of this cluster");
-        Ok(if reported { Condition::Met(()) } else { Condition::NotMet(log) })
+        Ok(if reported {
+            Condition::Met(())
+        } else {
+            Condition::NotMet(log)
+        })
     };
-    wait_until("the agent of east to log the shared CA key", TIMEOUT, logged).await?;
+    wait_until(
+        "the agent of east to log the shared CA key",
+        TIMEOUT,
+        logged,
+    )
+    .await?;
     lab.down().await
 }

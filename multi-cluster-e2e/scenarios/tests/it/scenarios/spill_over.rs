@@ -30,8 +30,12 @@ async fn excess_load_spills_over_follows_endpoints_and_needs_no_servers() -> any
         let west = Deployment::new(&lab, "west", &service)?.with_workers(5 * WORKERS, SERVICE_TIME);
         west.with_capacity(5 * CAPACITY).add_pod().await?;
     }
-    let start_loads =
-        |rate| clients.iter().map(|client| client.start_load(rate)).collect::<Result<Vec<_>, _>>();
+    let start_loads = |rate| {
+        clients
+            .iter()
+            .map(|client| client.start_load(rate))
+            .collect::<Result<Vec<_>, _>>()
+    };
 
     for load in start_loads(CAPACITY / 2)? {
         let has_requests = async || {
@@ -40,16 +44,21 @@ async fn excess_load_spills_over_follows_endpoints_and_needs_no_servers() -> any
         };
         retry("requests at a low load", has_requests).await?;
         let records = load.stop().await;
-        let other = records.iter().find(|record| record.answered_by.as_deref() != Some("east"));
+        let other = records
+            .iter()
+            .find(|record| record.answered_by.as_deref() != Some("east"));
         ensure!(other.is_none(), "{other:?}");
     }
 
     // At 150 %, east keeps 85 % of its capacity, so 43 % of the requests leave.
     let loads = start_loads(CAPACITY * 3 / 2)?;
-    futures::future::try_join_all(loads.iter().map(|load| wait_share(load, "west", 33..=53))).await?;
+    futures::future::try_join_all(loads.iter().map(|load| wait_share(load, "west", 33..=53)))
+        .await?;
     for proxy in Proxy::ALL {
-        retry("the spill-over to be shown", async || check_reports(&lab, &format!("via-{proxy}")).await)
-            .await?;
+        retry("the spill-over to be shown", async || {
+            check_reports(&lab, &format!("via-{proxy}")).await
+        })
+        .await?;
     }
 
     // With a second pod, the same load is 75 % of the capacity.
@@ -61,7 +70,8 @@ async fn excess_load_spills_over_follows_endpoints_and_needs_no_servers() -> any
     // The load doubles after the server has stopped, so the agent decides alone.
     lab.stop("server-1", true).await?;
     let added = start_loads(CAPACITY * 3 / 2)?;
-    futures::future::try_join_all(loads.iter().map(|load| wait_share(load, "west", 33..=53))).await?;
+    futures::future::try_join_all(loads.iter().map(|load| wait_share(load, "west", 33..=53)))
+        .await?;
     drop(added);
     futures::future::try_join_all(loads.iter().map(|load| wait_share(load, "west", 0..=0))).await?;
     stop_lab(&lab).await
@@ -70,15 +80,42 @@ async fn excess_load_spills_over_follows_endpoints_and_needs_no_servers() -> any
 /// Checks `isthmus explain`, and the metric for autoscalers, which includes the requests that leave.
 async fn check_reports(lab: &Lab, service: &str) -> anyhow::Result<()> {
     let offered = 26.0..=34.0;
-    let explained = isthmus_json(lab, &["explain", &format!("demo/{service}"), "--from", "east"]).await?;
+    let explained = isthmus_json(
+        lab,
+        &["explain", &format!("demo/{service}"), "--from", "east"],
+    )
+    .await?;
     let order = &explained["ports"][0]["order"];
-    let has_reason = |index: usize, text| order[index]["why"].as_str().is_some_and(|why| why.contains(text));
-    ensure!(has_reason(0, "at capacity") && has_reason(1, "spill-over"), "{explained}");
-    ensure!(order[1]["share"].as_u64().is_some_and(|share| (330..=530).contains(&share)), "{explained}");
-    ensure!(explained["demand_per_second"].as_f64().is_some_and(|it| offered.contains(&it)), "{explained}");
+    let has_reason = |index: usize, text| {
+        order[index]["why"]
+            .as_str()
+            .is_some_and(|why| why.contains(text))
+    };
+    ensure!(
+        has_reason(0, "at capacity") && has_reason(1, "spill-over"),
+        "{explained}"
+    );
+    ensure!(
+        order[1]["share"]
+            .as_u64()
+            .is_some_and(|share| (330..=530).contains(&share)),
+        "{explained}"
+    );
+    ensure!(
+        explained["demand_per_second"]
+            .as_f64()
+            .is_some_and(|it| offered.contains(&it)),
+        "{explained}"
+    );
 
-    let (agent, label) = (lab.cluster("east")?.agent_http, format!("service_name=\"{service}\""));
-    let demand = lab.observer().metric(agent, "isthmus_agent_service_demand", &label).await?;
+    let (agent, label) = (
+        lab.cluster("east")?.agent_http,
+        format!("service_name=\"{service}\""),
+    );
+    let demand = lab
+        .observer()
+        .metric(agent, "isthmus_agent_service_demand", &label)
+        .await?;
     ensure!(offered.contains(&demand), "the metric is {demand}");
     Ok(())
 }

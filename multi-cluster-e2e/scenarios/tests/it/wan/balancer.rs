@@ -24,12 +24,15 @@ pub(super) async fn start_balanced_lab(
     idle_timeout: Duration,
 ) -> anyhow::Result<Option<(Arc<Lab>, Vec<SocketAddr>)>> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let Some(haproxy) =
-        std::env::split_paths(&path).map(|dir| dir.join("haproxy")).find(|file| file.is_file())
+    let Some(haproxy) = std::env::split_paths(&path)
+        .map(|dir| dir.join("haproxy"))
+        .find(|file| file.is_file())
     else {
         return skip("HAProxy is not installed; run `make network-tools`");
     };
-    let Some(lab) = start_lab(1, &EAST_WEST, wan).await? else { return Ok(None) };
+    let Some(lab) = start_lab(1, &EAST_WEST, wan).await? else {
+        return Ok(None);
+    };
     let (address, idle) = (lab.cluster("west")?.gateway, idle_timeout.as_secs());
     let mut config = format!(
         "global\n maxconn 200\nlisten west\n bind {address}\n mode tcp\n balance roundrobin\n \
@@ -45,11 +48,20 @@ pub(super) async fn start_balanced_lab(
     let file = lab.layout().cluster("west").join("haproxy.cfg");
     std::fs::write(&file, config)?;
     lab.stop("west-gateway", true).await?;
-    lab.launch("west-haproxy", haproxy, vec!["-db".into(), "-f".into(), file.into()])?;
+    lab.launch(
+        "west-haproxy",
+        haproxy,
+        vec!["-db".into(), "-f".into(), file.into()],
+    )?;
     Ok(Some((lab, admins)))
 }
 
-async fn start_gateway(lab: &Lab, name: &str, listen: SocketAddr, admin: SocketAddr) -> anyhow::Result<()> {
+async fn start_gateway(
+    lab: &Lab,
+    name: &str,
+    listen: SocketAddr,
+    admin: SocketAddr,
+) -> anyhow::Result<()> {
     let data = lab.layout().cluster("west").join(name);
     let mut config: toml::Table = gateway_toml(lab.layout(), lab.cluster("west")?)?.parse()?;
     config["name"] = name.into();
@@ -60,31 +72,55 @@ async fn start_gateway(lab: &Lab, name: &str, listen: SocketAddr, admin: SocketA
     config["egress"]["enabled"] = false.into();
     let file = data.with_extension("toml");
     std::fs::write(&file, config.to_string())?;
-    lab.launch(name, lab.binaries().program("isthmus-gateway")?, vec!["--config".into(), file.into()])?;
+    lab.launch(
+        name,
+        lab.binaries().program("isthmus-gateway")?,
+        vec!["--config".into(), file.into()],
+    )?;
     lab.wait_ready(name, admin).await.map(drop)
 }
 
 /// Opens connections, and fails unless each gateway carries one of them.
-async fn connect_to_both(lab: &Lab, admins: &[SocketAddr], service: &Service) -> anyhow::Result<Vec<Client>> {
-    let bytes = |admin: &SocketAddr| lab.observer().metric(*admin, "isthmus_gateway_bytes_total", "ingress");
+async fn connect_to_both(
+    lab: &Lab,
+    admins: &[SocketAddr],
+    service: &Service,
+) -> anyhow::Result<Vec<Client>> {
+    let bytes = |admin: &SocketAddr| {
+        lab.observer()
+            .metric(*admin, "isthmus_gateway_bytes_total", "ingress")
+    };
     let before = try_join_all(admins.iter().map(bytes)).await?;
     let mut clients = try_join_all((0..CLIENTS).map(|_| Client::connect(service.vip))).await?;
     try_join_all(clients.iter_mut().map(Client::send_bulk)).await?;
     let after = try_join_all(admins.iter().map(bytes)).await?;
-    let carried: Vec<f64> = after.iter().zip(before).map(|(after, before)| after - before).collect();
-    ensure!(carried.iter().all(|bytes| *bytes > BULK_BYTES as f64 / 2.0), "they carried {carried:?} bytes");
+    let carried: Vec<f64> = after
+        .iter()
+        .zip(before)
+        .map(|(after, before)| after - before)
+        .collect();
+    ensure!(
+        carried.iter().all(|bytes| *bytes > BULK_BYTES as f64 / 2.0),
+        "they carried {carried:?} bytes"
+    );
     Ok(clients)
 }
 
 async fn spread_and_avoid_hung_gateway(wan: &str) -> anyhow::Result<()> {
-    let Some((lab, admins)) = start_balanced_lab(wan, Duration::from_secs(60)).await? else { return Ok(()) };
+    let Some((lab, admins)) = start_balanced_lab(wan, Duration::from_secs(60)).await? else {
+        return Ok(());
+    };
     let service = Service::export(&lab).await?;
     let spread = async || connect_to_both(&lab, &admins, &service).await;
     let mut clients = retry("connections to spread over both gateways", spread).await?;
 
     lab.pause(GATEWAYS[0]).await?;
-    let resets = clients.iter_mut().map(|client| Box::pin(client.expect_reset()));
-    select_ok(resets).await.context("the hung gateway keeps its clients waiting")?;
+    let resets = clients
+        .iter_mut()
+        .map(|client| Box::pin(client.expect_reset()));
+    select_ok(resets)
+        .await
+        .context("the hung gateway keeps its clients waiting")?;
     let call = async |_| Client::connect(service.vip).await?.ask().await;
     let call_in_rounds = async || {
         for _ in 0..5 {
@@ -94,7 +130,9 @@ async fn spread_and_avoid_hung_gateway(wan: &str) -> anyhow::Result<()> {
     };
     retry("new connections to avoid the hung gateway", call_in_rounds).await?;
     let answers = clients.iter_mut().map(|client| Box::pin(client.ask()));
-    select_ok(answers).await.context("the healthy gateway lost its connections too")?;
+    select_ok(answers)
+        .await
+        .context("the healthy gateway lost its connections too")?;
     stop_lab(&lab).await
 }
 

@@ -11,19 +11,26 @@ use super::{EAST_WEST, THREE_CLUSTERS, commit, hold, retry, set_quality, start_l
 
 #[tokio::test(flavor = "multi_thread")]
 async fn distant_servers_commit() -> anyhow::Result<()> {
-    let Some(lab) = start_lab(3, &["east"], "servers-servers=0ms").await? else { return Ok(()) };
+    let Some(lab) = start_lab(3, &["east"], "servers-servers=0ms").await? else {
+        return Ok(());
+    };
     set_quality(&lab, ["servers", "servers"], "300ms")?;
     retry("the servers to commit", async || commit(&lab).await).await?;
     for _ in 0..3 {
         commit(&lab).await?;
     }
-    assert!(!lab.wan()?.connections(["servers", "servers"])?.is_empty(), "Raft bypasses the links");
+    assert!(
+        !lab.wan()?.connections(["servers", "servers"])?.is_empty(),
+        "Raft bypasses the links"
+    );
     stop_lab(&lab).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_syns_close_no_waiting_connection() -> anyhow::Result<()> {
-    let Some(lab) = start_lab(1, &THREE_CLUSTERS, "east-west=80ms").await? else { return Ok(()) };
+    let Some(lab) = start_lab(1, &THREE_CLUSTERS, "east-west=80ms").await? else {
+        return Ok(());
+    };
     let service = Service::export(&lab).await?;
     let mut client = Client::reach(service.vip, "west").await?;
     set_link(&lab, EAST_WEST, LinkStatus::DropSyn)?;
@@ -36,12 +43,16 @@ async fn lost_syns_close_no_waiting_connection() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_session_resets_its_client_and_is_replaced() -> anyhow::Result<()> {
-    let Some(lab) = start_lab(1, &THREE_CLUSTERS, "east-west=80ms").await? else { return Ok(()) };
+    let Some(lab) = start_lab(1, &THREE_CLUSTERS, "east-west=80ms").await? else {
+        return Ok(());
+    };
     let service = Service::export(&lab).await?;
     let mut client = Client::reach(service.vip, "west").await?;
     client.send_bulk().await?;
     let connections = lab.wan()?.connections(EAST_WEST)?;
-    let session = connections.first().context("the gateways have no session")?;
+    let session = connections
+        .first()
+        .context("the gateways have no session")?;
     lab.wan()?.kill_connection(EAST_WEST, session.from_port)?;
     client.expect_reset().await?;
     service.wait_all_answered_by("west").await?;
@@ -50,7 +61,9 @@ async fn dead_session_resets_its_client_and_is_replaced() -> anyhow::Result<()> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn gateway_fails_over_when_either_direction_is_cut() -> anyhow::Result<()> {
-    let Some(lab) = start_lab(1, &THREE_CLUSTERS, "east-west=80ms").await? else { return Ok(()) };
+    let Some(lab) = start_lab(1, &THREE_CLUSTERS, "east-west=80ms").await? else {
+        return Ok(());
+    };
     let service = Service::export(&lab).await?;
     for direction in [["east", "west"], ["west", "east"]] {
         let mut client = Client::reach(service.vip, "west").await?;

@@ -15,19 +15,33 @@ use super::{EAST_WEST, set_quality, skip, stop_lab};
 const CAPACITY: u32 = 20;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn load_spills_over_and_drain_is_not_aborted_at_300_ms_and_1_percent_loss() -> anyhow::Result<()> {
+async fn load_spills_over_and_drain_is_not_aborted_at_300_ms_and_1_percent_loss()
+-> anyhow::Result<()> {
     let links = LinkMode::detect();
     if links == LinkMode::Proxy {
-        return skip::<()>("links with real packets need root, /dev/net/tun and iproute2").map(drop);
+        return skip::<()>("links with real packets need root, /dev/net/tun and iproute2")
+            .map(drop);
     }
     let wan = "east-west=2ms".parse()?;
-    let spec = LabSpec { envoy: true, samples: false, wan, links, ..LabSpec::default() };
+    let spec = LabSpec {
+        envoy: true,
+        samples: false,
+        wan,
+        links,
+        ..LabSpec::default()
+    };
     let lab = start_lab(&EAST_WEST, spec).await?;
     let mut clients = Vec::new();
     for proxy in Proxy::ALL {
         let service = format!("via-{proxy}");
-        Deployment::new(&lab, "east", &service)?.with_capacity(CAPACITY).add_pod().await?;
-        Deployment::new(&lab, "west", &service)?.with_capacity(5 * CAPACITY).add_pod().await?;
+        Deployment::new(&lab, "east", &service)?
+            .with_capacity(CAPACITY)
+            .add_pod()
+            .await?;
+        Deployment::new(&lab, "west", &service)?
+            .with_capacity(5 * CAPACITY)
+            .add_pod()
+            .await?;
         clients.push(proxy.client(&lab, "east", &service).await?);
     }
     for ends in [EAST_WEST, ["east", "servers"]] {
@@ -35,12 +49,18 @@ async fn load_spills_over_and_drain_is_not_aborted_at_300_ms_and_1_percent_loss(
     }
 
     // At 150 %, east keeps 85 % of its capacity, so 43 % of the requests leave.
-    let loads = clients.iter().map(|client| client.start_load(CAPACITY * 3 / 2));
+    let loads = clients
+        .iter()
+        .map(|client| client.start_load(CAPACITY * 3 / 2));
     let loads = loads.collect::<Result<Vec<_>, _>>()?;
     try_join_all(loads.iter().map(|load| wait_share(load, "west", 25..=60))).await?;
 
     // The command also waits for an abort after the last step, and fails if there is one.
-    isthmus_json(&lab, &["drain", "east", "--over", "3s", "--abort-on-errors", "1%"]).await?;
+    isthmus_json(
+        &lab,
+        &["drain", "east", "--over", "3s", "--abort-on-errors", "1%"],
+    )
+    .await?;
     try_join_all(loads.iter().map(|load| wait_share(load, "west", 100..=100))).await?;
     let listed = isthmus_json(&lab, &["drains"]).await?;
     ensure!(listed["drains"][0]["cluster"] == "east", "{listed}");

@@ -11,12 +11,16 @@ use super::{EAST_WEST, start_lab, stop_lab};
 
 /// A slow machine cannot make this false.
 async fn hangs(action: impl Future) -> bool {
-    tokio::time::timeout(Duration::from_millis(300), action).await.is_err()
+    tokio::time::timeout(Duration::from_millis(300), action)
+        .await
+        .is_err()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn link_faults_affect_only_their_packets() -> anyhow::Result<()> {
-    let Some(lab) = start_lab(1, &EAST_WEST, "east-west=2ms").await? else { return Ok(()) };
+    let Some(lab) = start_lab(1, &EAST_WEST, "east-west=2ms").await? else {
+        return Ok(());
+    };
     let (wan, service) = (lab.wan()?, Service::export(&lab).await?);
     let mut open = Client::reach(service.direct, "west").await?;
 
@@ -41,8 +45,14 @@ async fn link_faults_affect_only_their_packets() -> anyhow::Result<()> {
     wan.change(EAST_WEST, &LinkChange::Heal)?;
     let west = lab.cluster("west")?;
     let listener = tokio::net::TcpListener::bind((west.gateway.ip(), 0)).await?;
-    let mut client =
-        Client::connect((west.advertised_address().ip(), listener.local_addr()?.port()).into()).await?;
+    let mut client = Client::connect(
+        (
+            west.advertised_address().ip(),
+            listener.local_addr()?.port(),
+        )
+            .into(),
+    )
+    .await?;
     let (server, _) = listener.accept().await?;
     wan.change(["west", "east"], &LinkChange::CutOneWay)?;
     client.start_waiting().await?;

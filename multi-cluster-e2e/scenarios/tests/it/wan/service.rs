@@ -33,7 +33,10 @@ impl Service {
     /// Exports the service from all clusters except east, which prefers them in their order.
     pub(super) async fn export(lab: &Lab) -> anyhow::Result<Self> {
         let exporters = &lab.topology().clusters[1..];
-        let order: Vec<&str> = exporters.iter().map(|cluster| cluster.id.as_str()).collect();
+        let order: Vec<&str> = exporters
+            .iter()
+            .map(|cluster| cluster.id.as_str())
+            .collect();
         let policy = serde_json::json!({
             "apiVersion": "isthmus.dev/v1alpha1",
             "kind": "FailoverPolicy",
@@ -47,31 +50,61 @@ impl Service {
             let listener = TcpListener::bind((cluster.gateway.ip(), 0)).await?;
             let address = listener.local_addr()?;
             pods.spawn(serve(listener, cluster.id.to_string()));
-            let pod = PodEntry { name: "far-1".to_owned(), address, ready: true };
-            lab.save_manifest(cluster.id.as_str(), &ServiceManifest::exported(cluster, "far", pod))?;
+            let pod = PodEntry {
+                name: "far-1".to_owned(),
+                address,
+                ready: true,
+            };
+            lab.save_manifest(
+                cluster.id.as_str(),
+                &ServiceManifest::exported(cluster, "far", pod),
+            )?;
             let vip = retry("the service to be imported", async || resolve(lab).await).await?;
             Client::reach(vip, cluster.id.as_str()).await?;
-            addresses = Some((vip, SocketAddr::new(cluster.advertised_address().ip(), address.port())));
+            addresses = Some((
+                vip,
+                SocketAddr::new(cluster.advertised_address().ip(), address.port()),
+            ));
         }
         let (vip, direct) = addresses.context("the lab has no exporter")?;
-        Ok(Self { vip, direct, _pods: pods })
+        Ok(Self {
+            vip,
+            direct,
+            _pods: pods,
+        })
     }
 
     /// Waits until `cluster` responds to ten consecutive new connections.
     pub(super) async fn wait_all_answered_by(&self, cluster: &str) -> anyhow::Result<()> {
         let call_repeatedly = async || {
             for _ in 0..10 {
-                Client::connect(self.vip).await?.expect_answer(cluster).await?;
+                Client::connect(self.vip)
+                    .await?
+                    .expect_answer(cluster)
+                    .await?;
             }
             Ok(())
         };
-        retry(&format!("{cluster} to get all new connections"), call_repeatedly).await
+        retry(
+            &format!("{cluster} to get all new connections"),
+            call_repeatedly,
+        )
+        .await
     }
 }
 
 async fn resolve(lab: &Lab) -> anyhow::Result<SocketAddr> {
-    let answer = lab.dig("east", "far.demo.svc.clusterset.local", "A").await?;
-    Ok((*answer.addresses().first().context("the service has no address")?, SERVICE_PORT).into())
+    let answer = lab
+        .dig("east", "far.demo.svc.clusterset.local", "A")
+        .await?;
+    Ok((
+        *answer
+            .addresses()
+            .first()
+            .context("the service has no address")?,
+        SERVICE_PORT,
+    )
+        .into())
 }
 
 async fn serve(listener: TcpListener, cluster: String) {
@@ -116,8 +149,9 @@ impl Client {
     pub(super) async fn ask(&mut self) -> anyhow::Result<String> {
         self.0.write_all(format!("{QUESTION}\n").as_bytes()).await?;
         let mut line = String::new();
-        let length =
-            timeout(TIMEOUT, self.0.read_line(&mut line)).await.context("the connection hangs")??;
+        let length = timeout(TIMEOUT, self.0.read_line(&mut line))
+            .await
+            .context("the connection hangs")??;
         ensure!(length > 0, "the connection was closed without a reset");
         Ok(line.trim().to_owned())
     }
@@ -143,7 +177,9 @@ impl Client {
 
     /// Makes the connection stand out in byte counters.
     pub(super) async fn send_bulk(&mut self) -> anyhow::Result<()> {
-        self.0.write_all(("x".repeat(BULK_BYTES) + "\n").as_bytes()).await?;
+        self.0
+            .write_all(("x".repeat(BULK_BYTES) + "\n").as_bytes())
+            .await?;
         self.ask().await.map(drop)
     }
 
@@ -157,5 +193,7 @@ impl Client {
 }
 
 pub(super) fn is_kind(error: &anyhow::Error, kind: ErrorKind) -> bool {
-    error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == kind)
+    error
+        .downcast_ref::<std::io::Error>()
+        .is_some_and(|error| error.kind() == kind)
 }

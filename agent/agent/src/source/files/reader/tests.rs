@@ -36,7 +36,14 @@ impl Fixture {
     }
 
     fn names(&mut self) -> Vec<String> {
-        self.reader.scan().state.objects.namespaces.iter().map(ToString::to_string).collect()
+        self.reader
+            .scan()
+            .state
+            .objects
+            .namespaces
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -103,11 +110,21 @@ fn unreadable_file_is_read_again_at_the_next_event() {
     fs::remove_file(fixture.path("a.yaml")).unwrap();
     std::os::unix::fs::symlink(fixture.path("target"), fixture.path("a.yaml")).unwrap();
     let state = fixture.reader.scan().state;
-    assert_eq!((state.objects.namespaces.len(), state.problems.len()), (2, 1));
+    assert_eq!(
+        (state.objects.namespaces.len(), state.problems.len()),
+        (2, 1)
+    );
     fs::write(fixture.path("target"), ONE).unwrap();
-    assert_eq!(fixture.names(), ["one"], "a link to another file than before");
+    assert_eq!(
+        fixture.names(),
+        ["one"],
+        "a link to another file than before"
+    );
     fs::rename(fixture.path("target"), fixture.path("aside")).unwrap();
     assert_eq!(fixture.reader.scan().state.problems.len(), 1);
     fs::rename(fixture.path("aside"), fixture.path("target")).unwrap();
-    assert!(fixture.reader.scan().state.ok(), "the same file as before it was away");
+    assert!(
+        fixture.reader.scan().state.ok(),
+        "the same file as before it was away"
+    );
 }

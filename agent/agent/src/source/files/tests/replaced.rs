@@ -17,11 +17,15 @@ async fn half_written_file_is_never_read() {
     // The other file causes a scan in between.
     lab.write("other.yaml", service("other"));
     lab.services(&["a", "b", "other"]).await;
-    open.write_all(format!("---\n{}---\n{}", service("b"), service("last")).as_bytes()).unwrap();
+    open.write_all(format!("---\n{}---\n{}", service("b"), service("last")).as_bytes())
+        .unwrap();
     drop(open);
     lab.services(&["a", "b", "last", "other"]).await;
     for names in history.await.unwrap() {
-        assert!(names.iter().any(|name| name == "b"), "b was lost: {names:?}");
+        assert!(
+            names.iter().any(|name| name == "b"),
+            "b was lost: {names:?}"
+        );
     }
 }
 
@@ -46,9 +50,18 @@ async fn backup_by_rename_withdraws_nothing() {
     rename_into(&lab, &lab.path("a.yaml"), "a.yaml~");
     lab.write("other.yaml", service("other"));
     lab.services(&["a", "other"]).await;
-    lab.write("a.yaml", format!("{}---\n{}", service("a"), service("last")));
+    lab.write(
+        "a.yaml",
+        format!("{}---\n{}", service("a"), service("last")),
+    );
     lab.services(&["a", "last", "other"]).await;
-    assert!(history.await.unwrap().iter().all(|names| names.iter().any(|name| name == "a")));
+    assert!(
+        history
+            .await
+            .unwrap()
+            .iter()
+            .all(|names| names.iter().any(|name| name == "a"))
+    );
 }
 
 #[tokio::test]
@@ -74,7 +87,10 @@ async fn config_map_is_replaced_at_once() {
     swap("v1", &service("one"));
     symlink("..data/a.yaml", lab.path("a.yaml")).unwrap();
     let mut states = lab.states.clone();
-    states.wait_for(|state| service_names(state) == ["one"]).await.unwrap();
+    states
+        .wait_for(|state| service_names(state) == ["one"])
+        .await
+        .unwrap();
     swap("v2", &service("two"));
     fs::remove_dir_all(lab.path("..v1")).unwrap();
     let state = lab.services(&["two"]).await;
@@ -86,7 +102,10 @@ async fn recreated_directory_is_followed() {
     let mut lab = Lab::new(&[("a.yaml", &service("a"))]);
     lab.services(&["a"]).await;
     fs::rename(lab.directory(), lab.root.path().join("old")).unwrap();
-    lab.until("a problem", |state| !state.ok() && service_names(state) == ["a"]).await;
+    lab.until("a problem", |state| {
+        !state.ok() && service_names(state) == ["a"]
+    })
+    .await;
     fs::create_dir(lab.directory()).unwrap();
     lab.write("b.yaml", service("b"));
     assert!(lab.services(&["b"]).await.ok());

@@ -13,7 +13,8 @@ use super::{LABEL, labeled, policy, translate};
 use crate::ambient::update;
 
 const SERVICE: &str = "targetRefs: [{group: '', kind: Service, name: web}]";
-const GATEWAY: &str = "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: waypoint}]";
+const GATEWAY: &str =
+    "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: waypoint}]";
 const CLASS: &str =
     "targetRefs: [{group: gateway.networking.k8s.io, kind: GatewayClass, name: istio-waypoint}]";
 const SELECTOR: &str = "selector: {matchLabels: {app: web}}";
@@ -37,19 +38,35 @@ fn spec(parts: &[&str]) -> String {
 
 /// A rule for these service accounts of `demo`.
 fn from(field: &str, accounts: &[&str]) -> String {
-    let names: Vec<_> = accounts.iter().map(|name| format!("cluster.local/ns/demo/sa/{name}")).collect();
-    format!("rules: [{{from: [{{source: {{{field}: [{}]}}}}]}}]", names.join(", "))
+    let names: Vec<_> = accounts
+        .iter()
+        .map(|name| format!("cluster.local/ns/demo/sa/{name}"))
+        .collect();
+    format!(
+        "rules: [{{from: [{{source: {{{field}: [{}]}}}}]}}]",
+        names.join(", ")
+    )
 }
 
 fn allowed_by(policies: &EffectivePolicies) -> Vec<&'static str> {
     let is_allowed = |text: &&str| {
-        let [account, method, port] = text.split(' ').collect::<Vec<_>>()[..] else { panic!("{text}") };
+        let [account, method, port] = text.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("{text}")
+        };
         let id: SpiffeId = parse(&format!("spiffe://east.lab/ns/demo/sa/{account}"));
-        let request = Request { method: method.to_owned(), path: "/".to_owned(), ..Request::default() };
+        let request = Request {
+            method: method.to_owned(),
+            path: "/".to_owned(),
+            ..Request::default()
+        };
         let call = Call {
             client: (account != "plaintext").then_some(&id),
             port: parse(port),
-            sent: if method == "TCP" { Sent::Tcp } else { Sent::Request(&request) },
+            sent: if method == "TCP" {
+                Sent::Tcp
+            } else {
+                Sent::Request(&request)
+            },
             connection: Connection::default(),
         };
         policies.decide(&parse("east.lab"), call).verdict == Verdict::Allowed
@@ -63,15 +80,24 @@ fn allowed(ir: &Ir, pod: &str) -> Vec<&'static str> {
 
 /// The calls to `web` that these policies allow.
 fn allowed_with(policies: &[&[&str]]) -> Vec<&'static str> {
-    let all = policies.iter().enumerate().map(|(index, parts)| policy(&format!("p{index}"), &spec(parts)));
+    let all = policies
+        .iter()
+        .enumerate()
+        .map(|(index, parts)| policy(&format!("p{index}"), &spec(parts)));
     allowed(&translate(&all.collect::<Vec<_>>()), "demo/web")
 }
 
 #[test]
 fn policies_of_istios_guide_allow_the_ingress_gateway_and_one_method_of_one_client() {
-    let (edge, both) = (from("principals", &["edge-istio"]), from("principals", &["edge-istio", "waypoint"]));
+    let (edge, both) = (
+        from("principals", &["edge-istio"]),
+        from("principals", &["edge-istio", "waypoint"]),
+    );
     assert_eq!(allowed_with(&[&[SELECTOR, &edge]]), ["edge-istio GET 9080"]);
-    assert_eq!(allowed_with(&[&[SELECTOR, &edge], &[SERVICE, DB_GETS]]), ["edge-istio GET 9080"]);
+    assert_eq!(
+        allowed_with(&[&[SELECTOR, &edge], &[SERVICE, DB_GETS]]),
+        ["edge-istio GET 9080"]
+    );
     // The Service `metrics` has no attached policy.
     assert_eq!(
         allowed_with(&[&[SELECTOR, &both], &[SERVICE, DB_GETS]]),
@@ -81,13 +107,22 @@ fn policies_of_istios_guide_allow_the_ingress_gateway_and_one_method_of_one_clie
 
 #[test]
 fn policy_of_a_service_applies_to_all_clients_of_its_ports() {
-    assert_eq!(allowed_with(&[&[SERVICE, DB_GETS]]), ["db GET 9080", "cart GET 9090", "cart GET 22"]);
+    assert_eq!(
+        allowed_with(&[&[SERVICE, DB_GETS]]),
+        ["db GET 9080", "cart GET 9090", "cart GET 22"]
+    );
     let on_port = "rules: [{to: [{operation: {ports: ['80']}}]}]";
-    assert_eq!(allowed_with(&[&[SERVICE, "action: DENY", on_port]]), ["cart GET 9090", "cart GET 22"]);
+    assert_eq!(
+        allowed_with(&[&[SERVICE, "action: DENY", on_port]]),
+        ["cart GET 9090", "cart GET 22"]
+    );
     // The policy of one Service opens no port of another.
     let metrics = "targetRefs: [{kind: Service, name: metrics}]";
     assert_eq!(
-        allowed_with(&[&[SERVICE, DB_GETS], &[metrics, &from("principals", &["cart"])]]),
+        allowed_with(&[
+            &[SERVICE, DB_GETS],
+            &[metrics, &from("principals", &["cart"])]
+        ]),
         ["db GET 9080", "cart GET 9090", "cart GET 22"]
     );
 }
@@ -96,7 +131,11 @@ fn policy_of_a_service_applies_to_all_clients_of_its_ports() {
 fn policy_with_a_selector_does_not_widen_an_attached_one() {
     let namespace = "rules: [{from: [{source: {namespaces: [demo]}}]}]";
     for target in [GATEWAY, CLASS] {
-        assert_eq!(allowed_with(&[&[SELECTOR, namespace], &[target, DB_GETS]]), ["db GET 9080"], "{target}");
+        assert_eq!(
+            allowed_with(&[&[SELECTOR, namespace], &[target, DB_GETS]]),
+            ["db GET 9080"],
+            "{target}"
+        );
     }
 }
 
@@ -110,26 +149,56 @@ fn principal_of_the_waypoint_stands_only_for_workloads_on_the_ports_of_services(
         "db TCP 9080",
         "cart GET 9090",
     ];
-    assert_eq!(allowed_with(&[&[SELECTOR, &from("principals", &["waypoint"])]]), expected);
-    assert_eq!(allowed_with(&[&[SELECTOR, "action: DENY", &from("notPrincipals", &["waypoint"])]]), expected);
+    assert_eq!(
+        allowed_with(&[&[SELECTOR, &from("principals", &["waypoint"])]]),
+        expected
+    );
+    assert_eq!(
+        allowed_with(&[&[
+            SELECTOR,
+            "action: DENY",
+            &from("notPrincipals", &["waypoint"])
+        ]]),
+        expected
+    );
 }
 
 #[test]
 fn ingress_gateway_skips_only_allow_rules_and_only_without_the_label() {
-    let edge = policy("edge", &spec(&[SELECTOR, &from("principals", &["edge-istio"])]));
-    let (allow, deny) = (spec(&[SERVICE, DB_GETS]), spec(&[SERVICE, "action: DENY", "rules: [{}]"]));
+    let edge = policy(
+        "edge",
+        &spec(&[SELECTOR, &from("principals", &["edge-istio"])]),
+    );
+    let (allow, deny) = (
+        spec(&[SERVICE, DB_GETS]),
+        spec(&[SERVICE, "action: DENY", "rules: [{}]"]),
+    );
     let label = labeled("web", json!({"istio.io/ingress-use-waypoint": "true"}));
-    for resources in [vec![edge.clone(), policy("web", &allow), label], vec![edge, policy("web", &deny)]] {
+    for resources in [
+        vec![edge.clone(), policy("web", &allow), label],
+        vec![edge, policy("web", &deny)],
+    ] {
         assert_eq!(allowed(&translate(&resources), "demo/web"), [""; 0]);
     }
 }
 
 #[test]
 fn policy_of_a_service_holds_without_a_waypoint() {
-    let till = policy("sidecars/till", &spec(&["targetRefs: [{kind: Service, name: till}]", DB_GETS]));
+    let till = policy(
+        "sidecars/till",
+        &spec(&["targetRefs: [{kind: Service, name: till}]", DB_GETS]),
+    );
     let [web, metrics] = ["web", "metrics"].map(|name| labeled(name, json!({LABEL: "none"})));
-    let ir = translate(&[web, metrics, policy("web", &spec(&[SERVICE, DB_GETS])), till]);
-    assert_eq!(allowed(&ir, "sidecars/till"), ["db GET 9080", "cart GET 9090", "cart GET 22"]);
+    let ir = translate(&[
+        web,
+        metrics,
+        policy("web", &spec(&[SERVICE, DB_GETS])),
+        till,
+    ]);
+    assert_eq!(
+        allowed(&ir, "sidecars/till"),
+        ["db GET 9080", "cart GET 9090", "cart GET 22"]
+    );
 
     let mut config = NodeConfig::default();
     update(&mut config, None, &ir);
@@ -143,7 +212,9 @@ fn policy_of_a_service_holds_without_a_waypoint() {
         hop: Hop::Direct,
     };
     let member = config.pods["web"].member.as_ref().unwrap();
-    let reason = member.authorize(config.federation.as_ref().unwrap(), &inbound).unwrap_err();
+    let reason = member
+        .authorize(config.federation.as_ref().unwrap(), &inbound)
+        .unwrap_err();
     assert!(reason.ends_with("need a waypoint or a sidecar"), "{reason}");
 }
 
@@ -153,14 +224,23 @@ fn policy_of_a_root_namespace_names_no_service_or_gateway_of_another_namespace()
         let ir = translate(&[policy("isthmus-system/all", &spec(&[target]))]);
         assert_eq!(allowed(&ir, "demo/web"), CALLS, "{target}");
     }
-    assert_eq!(allowed(&translate(&[policy("isthmus-system/all", &spec(&[CLASS]))]), "demo/web"), [""; 0]);
+    assert_eq!(
+        allowed(
+            &translate(&[policy("isthmus-system/all", &spec(&[CLASS]))]),
+            "demo/web"
+        ),
+        [""; 0]
+    );
 }
 
 #[test]
 fn client_needs_both_an_attached_and_a_shared_rule() {
     let gets = "rules: [{to: [{operation: {methods: [GET]}}]}]";
     let local = translate(&[policy("web", &spec(&[SERVICE, gets]))]);
-    let remote = translate(&[policy("web", &spec(&[SELECTOR, &from("principals", &["db"])]))]);
+    let remote = translate(&[policy(
+        "web",
+        &spec(&[SELECTOR, &from("principals", &["db"])]),
+    )]);
     let mut all = Arc::unwrap_or_clone(Arc::clone(&local.policies.all));
     all.shared = remote.policies.all.rules.clone();
     let labels = &local.workloads.get("demo/web").unwrap().labels;

@@ -35,15 +35,23 @@ pub struct Host {
 
 impl Host {
     pub async fn start(uid: &str, address: &str) -> Self {
-        let process = Command::new("unshare").args(["--net", "sleep", "infinity"]).spawn().unwrap();
+        let process = Command::new("unshare")
+            .args(["--net", "sleep", "infinity"])
+            .spawn()
+            .unwrap();
         let pid = process.id();
-        let has_namespace = async || fs::read_to_string(format!("/proc/{pid}/comm")).unwrap() == "sleep\n";
+        let has_namespace =
+            async || fs::read_to_string(format!("/proc/{pid}/comm")).unwrap() == "sleep\n";
         eventually(DEADLINE, has_namespace).await.unwrap();
         // Version 2 has one hierarchy, and version 1 has one for each controller.
         let roots = ["/sys/fs/cgroup", "/sys/fs/cgroup/pids"].map(Path::new);
-        let root = roots.into_iter().find(|root| root.join("cgroup.procs").exists()).unwrap();
-        let group =
-            tempfile::TempDir::with_prefix_in(format!("isthmus-test-pod{uid}-"), root).unwrap().keep();
+        let root = roots
+            .into_iter()
+            .find(|root| root.join("cgroup.procs").exists())
+            .unwrap();
+        let group = tempfile::TempDir::with_prefix_in(format!("isthmus-test-pod{uid}-"), root)
+            .unwrap()
+            .keep();
         fs::write(group.join("cgroup.procs"), pid.to_string()).unwrap();
 
         let host = Self {
@@ -52,8 +60,12 @@ impl Host {
             process,
             group,
         };
-        shell(&format!("ip link add name to-{pid} up master pods type veth peer eth0 netns {pid}"));
-        host.shell(&format!("ip link set lo up; ip link set eth0 up; ip address add {address}/24 dev eth0"));
+        shell(&format!(
+            "ip link add name to-{pid} up master pods type veth peer eth0 netns {pid}"
+        ));
+        host.shell(&format!(
+            "ip link set lo up; ip link set eth0 up; ip address add {address}/24 dev eth0"
+        ));
         host.shell(&format!("ip route add default via {NODE}"));
         for port in PORTS {
             let socket = host.network.enter(TcpSocket::new_v4).unwrap();
@@ -75,8 +87,14 @@ impl Host {
     }
 
     pub fn start_container(&mut self) {
-        let script = format!("echo $$ >{}/cgroup.procs; exec sleep infinity", self.group.display());
-        self.process = self.network.enter(|| Command::new("sh").args(["-ec", &script]).spawn()).unwrap();
+        let script = format!(
+            "echo $$ >{}/cgroup.procs; exec sleep infinity",
+            self.group.display()
+        );
+        self.process = self
+            .network
+            .enter(|| Command::new("sh").args(["-ec", &script]).spawn())
+            .unwrap();
     }
 
     pub fn shell(&self, script: &str) -> String {
@@ -95,11 +113,15 @@ impl Host {
     }
 
     pub async fn wait_until_it_reaches(&self, address: &str) -> TcpStream {
-        eventually(DEADLINE, async || self.connect(address).await).await.expect(address)
+        eventually(DEADLINE, async || self.connect(address).await)
+            .await
+            .expect(address)
     }
 
     pub async fn wait_until_refused(&self, address: &str) {
-        eventually(DEADLINE, async || !self.reaches(address).await).await.expect(address);
+        eventually(DEADLINE, async || !self.reaches(address).await)
+            .await
+            .expect(address);
     }
 }
 
@@ -123,9 +145,12 @@ async fn echo(mut stream: TcpStream) -> io::Result<()> {
 }
 
 pub async fn is_open(stream: &mut TcpStream) -> bool {
-    stream.write_u8(b'?').await.is_ok() && within_deadline(stream.read_u8()).await.ok() == Some(b'?')
+    stream.write_u8(b'?').await.is_ok()
+        && within_deadline(stream.read_u8()).await.ok() == Some(b'?')
 }
 
 pub async fn wait_until_closed(stream: &mut TcpStream) {
-    eventually(DEADLINE, async || !is_open(stream).await).await.unwrap();
+    eventually(DEADLINE, async || !is_open(stream).await)
+        .await
+        .unwrap();
 }

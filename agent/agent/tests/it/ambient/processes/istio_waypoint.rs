@@ -37,10 +37,18 @@ fn serve(host: &Host, address: &str, name: &'static str) {
                     request.push(stream.read_u8().await?);
                 }
                 let request = String::from_utf8_lossy(&request).into_owned();
-                let client = request.lines().find_map(|line| line.split_once("URI=")?.1.rsplit('/').next());
-                let body = client.map_or_else(|| name.to_owned(), |client| format!("{name} for {client}"));
-                let head = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}", body.len());
-                stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await
+                let client = request
+                    .lines()
+                    .find_map(|line| line.split_once("URI=")?.1.rsplit('/').next());
+                let body =
+                    client.map_or_else(|| name.to_owned(), |client| format!("{name} for {client}"));
+                let head = format!(
+                    "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}",
+                    body.len()
+                );
+                stream
+                    .write_all(format!("{head}\r\n\r\n{body}").as_bytes())
+                    .await
             });
         }
     });
@@ -60,14 +68,25 @@ async fn get(client: &Host, address: &str, path: &str) -> String {
 /// Each request is an address, a path and the result.
 async fn wait_for(client: &Host, requests: &[[&str; 3]]) {
     for [address, path, expected] in requests {
-        let waited = eventually(DEADLINE, async || get(client, address, path).await == *expected).await;
-        assert!(waited.is_ok(), "{address}{path}: {}, expected {expected}", get(client, address, path).await);
+        let waited = eventually(DEADLINE, async || {
+            get(client, address, path).await == *expected
+        })
+        .await;
+        assert!(
+            waited.is_ok(),
+            "{address}{path}: {}, expected {expected}",
+            get(client, address, path).await
+        );
     }
 }
 
 fn publish(mesh: &mut Mesh, resources: &[Value]) {
     let sequence = mesh.agent.api.config.set(mesh.federation.clone());
-    mesh.agent.mesh.set(translation(resources, mesh.federation.clone()).ir, sequence, Instant::now());
+    mesh.agent.mesh.set(
+        translation(resources, mesh.federation.clone()).ir,
+        sequence,
+        Instant::now(),
+    );
 }
 
 /// The Envoy runs on the host outside of the mesh.
@@ -77,7 +96,9 @@ async fn start_waypoint(mesh: &Mesh) -> (LocalApiServer, Envoy) {
     config.set(mesh.federation.clone());
     let versions = mesh.agent.mesh.subscribe();
     let limits = request_limits(&versions, &mut registry);
-    let api = LocalApi::bind(&socket(&dir), receiver, mesh.ca.issuer(), &mut registry).await.unwrap();
+    let api = LocalApi::bind(&socket(&dir), receiver, mesh.ca.issuer(), &mut registry)
+        .await
+        .unwrap();
     let agent = LocalApiServer::run(api.with_mesh(versions, limits), config, dir);
     let meta = NodeMeta {
         pod_ips: Some("10.0.0.9".to_owned()),
@@ -87,7 +108,13 @@ async fn start_waypoint(mesh: &Mesh) -> (LocalApiServer, Envoy) {
         ..NodeMeta::default()
     };
     let admin = parse("10.0.0.9:15090");
-    let envoy = Envoy::spawn_in_pod(&mesh.outsider.network, admin, &agent.dir, "demo/waypoint", meta);
+    let envoy = Envoy::spawn_in_pod(
+        &mesh.outsider.network,
+        admin,
+        &agent.dir,
+        "demo/waypoint",
+        meta,
+    );
     (agent, envoy)
 }
 
@@ -103,7 +130,11 @@ fn waypoint_enforces_the_policies_of_a_service_and_routes_to_another_namespace()
         )];
         publish(&mut mesh, &resources);
         let (_agent, envoy) = start_waypoint(&mesh).await;
-        wait_for(&mesh.db, &[[API, "/", "web for db"], [API, "/store/admin", "store"]]).await;
+        wait_for(
+            &mesh.db,
+            &[[API, "/", "web for db"], [API, "/store/admin", "store"]],
+        )
+        .await;
 
         resources.extend([
             policy(
@@ -122,9 +153,17 @@ fn waypoint_enforces_the_policies_of_a_service_and_routes_to_another_namespace()
             ),
         ]);
         publish(&mut mesh, &resources);
-        wait_for(&mesh.db, &[[API, "/store/admin", "403"], [API, "/store", "store"]]).await;
+        wait_for(
+            &mesh.db,
+            &[[API, "/store/admin", "403"], [API, "/store", "store"]],
+        )
+        .await;
         for address in [API, WEB_SERVICE, WEB] {
-            wait_for(&mesh.db, &[[address, "/", "403"], [address, "/open", "web for db"]]).await;
+            wait_for(
+                &mesh.db,
+                &[[address, "/", "403"], [address, "/open", "web for db"]],
+            )
+            .await;
         }
         wait_for(&mesh.outsider, &[[WEB, "/open", "403"]]).await;
 
@@ -133,7 +172,11 @@ fn waypoint_enforces_the_policies_of_a_service_and_routes_to_another_namespace()
             "{action: DENY, rules: [{from: [{source: {principals: [cluster.local/ns/demo/sa/db]}}]}]}",
         ));
         publish(&mut mesh, &resources);
-        wait_for(&mesh.db, &[[API, "/store", "503"], [API, "/open", "web for db"]]).await;
+        wait_for(
+            &mesh.db,
+            &[[API, "/store", "503"], [API, "/open", "web for db"]],
+        )
+        .await;
         envoy.assert_no_rejections().await;
     });
 }

@@ -37,7 +37,10 @@ async fn start_waypoint(mesh: &mut Mesh) {
         authorize: Arc::new(AllowAll),
         alpn: Vec::new(),
     });
-    let (listener, acceptor) = (listen(&mesh.outsider, ENVOY), TlsAcceptor::from(tls.unwrap()));
+    let (listener, acceptor) = (
+        listen(&mesh.outsider, ENVOY),
+        TlsAcceptor::from(tls.unwrap()),
+    );
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let handshake = acceptor.accept(stream);
@@ -47,35 +50,57 @@ async fn start_waypoint(mesh: &mut Mesh) {
             });
         }
     });
-    mesh.cluster = cluster(service("web", "10.96.0.1", ("undeclared", 80), &[parse(WEB)]));
+    mesh.cluster = cluster(service(
+        "web",
+        "10.96.0.1",
+        ("undeclared", 80),
+        &[parse(WEB)],
+    ));
     mesh.apply([]);
     let is_used = async || reaches_waypoint(connect(&mesh.outsider, WEB).await).await;
     eventually(DEADLINE, is_used).await.unwrap();
 }
 
 async fn connect(client: &Host, address: &str) -> TcpStream {
-    client.network.enter(TcpSocket::new_v4).unwrap().connect(parse(address)).await.unwrap()
+    client
+        .network
+        .enter(TcpSocket::new_v4)
+        .unwrap()
+        .connect(parse(address))
+        .await
+        .unwrap()
 }
 
 async fn reaches_waypoint(mut stream: TcpStream) -> bool {
     stream.write_all(REQUEST.as_bytes()).await.unwrap();
     let mut response = Vec::new();
     while !response.ends_with(REQUEST.as_bytes()) {
-        assert_ne!(within_deadline(stream.read_buf(&mut response)).await.unwrap(), 0);
+        assert_ne!(
+            within_deadline(stream.read_buf(&mut response))
+                .await
+                .unwrap(),
+            0
+        );
     }
     response.starts_with(SIGNATURE)
 }
 
 /// The connection stays open and silent until the first detection has ended.
 async fn assert_silent(stream: &mut TcpStream) {
-    timeout(DETECTION_TIME * 3, stream.read_u8()).await.unwrap_err();
+    timeout(DETECTION_TIME * 3, stream.read_u8())
+        .await
+        .unwrap_err();
 }
 
 #[test]
 fn request_of_a_slow_client_reaches_the_waypoint() {
     isolated(async |mut mesh| {
         start_waypoint(&mut mesh).await;
-        for (client, address) in [(&mesh.outsider, WEB), (&mesh.db, WEB), (&mesh.db, WEB_SERVICE)] {
+        for (client, address) in [
+            (&mesh.outsider, WEB),
+            (&mesh.db, WEB),
+            (&mesh.db, WEB_SERVICE),
+        ] {
             let mut stream = connect(client, address).await;
             assert_silent(&mut stream).await;
             assert!(reaches_waypoint(stream).await, "{address}");

@@ -9,7 +9,9 @@ use federation_kit::testing::eventually;
 use serde_json::json;
 
 use super::host::{Host, NODE, wait_until_closed};
-use super::{AGENT_FOR_MACHINES, Mesh, WEB_SERVICE, isolated, kill, policy, policy_for_account, strict};
+use super::{
+    AGENT_FOR_MACHINES, Mesh, WEB_SERVICE, isolated, kill, policy, policy_for_account, strict,
+};
 use crate::ambient::machines::machine as workload_entry;
 use crate::support::DEADLINE;
 use crate::support::network::shell;
@@ -43,7 +45,10 @@ impl Machine {
         let config = format!(
             "{agent}\ndata_dir = '{directory}/data'\nlisten = '{NODE}:15443'\nmachine_agent = '{AGENT_FOR_MACHINES}'"
         );
-        let gateway = mesh.command("isthmus-gateway", "gateway.toml", &config).spawn().unwrap();
+        let gateway = mesh
+            .command("isthmus-gateway", "gateway.toml", &config)
+            .spawn()
+            .unwrap();
 
         // The mounts exist only in the namespace of this test.
         shell(&format!(
@@ -55,10 +60,16 @@ impl Machine {
         // A machine has no route to pods.
         host.shell("ip route add unreachable 10.0.0.1");
         let config = "max_connections = 100\nhost.machine.gateways = ['gateway.test:15443']";
-        let proxy =
-            host.network.enter(|| mesh.command("isthmus-node", "machine.toml", config).spawn()).unwrap();
+        let proxy = host
+            .network
+            .enter(|| mesh.command("isthmus-node", "machine.toml", config).spawn())
+            .unwrap();
         host.wait_until_it_reaches(WEB_SERVICE).await;
-        Self { host, proxy, _gateway: gateway }
+        Self {
+            host,
+            proxy,
+            _gateway: gateway,
+        }
     }
 }
 
@@ -67,9 +78,11 @@ fn machine_calls_a_service_with_its_own_identity() {
     isolated(async |mut mesh| {
         let machine = Machine::start(&mut mesh).await;
         let name = "10.96.0.1 web.demo.svc.cluster.local";
-        eventually(DEADLINE, async || fs::read_to_string("/etc/hosts").unwrap().contains(name))
-            .await
-            .unwrap();
+        eventually(DEADLINE, async || {
+            fs::read_to_string("/etc/hosts").unwrap().contains(name)
+        })
+        .await
+        .unwrap();
         mesh.apply([policy_for_account("ALLOW", "vm")]);
         mesh.db.wait_until_refused(WEB_SERVICE).await;
         assert!(machine.host.reaches(WEB_SERVICE).await);
@@ -81,7 +94,10 @@ fn gateway_denies_the_address_of_a_machine_that_its_tunnel_hides() {
     isolated(async |mut mesh| {
         let machine = Machine::start(&mut mesh).await;
         let mut connection = machine.host.connect(WEB_SERVICE).await.unwrap();
-        mesh.apply([policy("DENY", json!({"from": [{"source": {"ipBlocks": [ADDRESS]}}]}))]);
+        mesh.apply([policy(
+            "DENY",
+            json!({"from": [{"source": {"ipBlocks": [ADDRESS]}}]}),
+        )]);
         wait_until_closed(&mut connection).await;
         assert!(!machine.host.reaches(WEB_SERVICE).await && mesh.db.reaches(WEB_SERVICE).await);
     });
@@ -111,7 +127,9 @@ fn machine_loses_all_access_with_its_entry() {
         let machine = Machine::start(&mut mesh).await;
         let mut outbound = machine.host.connect(WEB_SERVICE).await.unwrap();
         let mut inbound = mesh.db.connect(SQL).await.unwrap();
-        mesh.cluster.resources.retain(|resource| resource["kind"] != "WorkloadEntry");
+        mesh.cluster
+            .resources
+            .retain(|resource| resource["kind"] != "WorkloadEntry");
         mesh.apply([]);
         wait_until_closed(&mut outbound).await;
         wait_until_closed(&mut inbound).await;

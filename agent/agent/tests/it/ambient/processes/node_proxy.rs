@@ -36,8 +36,11 @@ fn node_proxy_sends_no_keepalive_probes_to_the_application() {
     isolated(async |mesh| {
         let _connection = mesh.db.wait_until_it_reaches(WEB).await;
         // The kernel's timers of the open connections to `WEB`: 00 is none, and 02 is keepalive.
-        let script = r#"awk '$3 == "0100000A:1F90" && $4 == "01" { print substr($6, 1, 2) }' /proc/net/tcp"#;
-        eventually(DEADLINE, async || mesh.web.shell(script).trim() == "00").await.unwrap();
+        let script =
+            r#"awk '$3 == "0100000A:1F90" && $4 == "01" { print substr($6, 1, 2) }' /proc/net/tcp"#;
+        eventually(DEADLINE, async || mesh.web.shell(script).trim() == "00")
+            .await
+            .unwrap();
     });
 }
 
@@ -46,11 +49,15 @@ fn node_proxy_writes_rules_that_exceed_the_limit_of_an_argument() {
     isolated(async |mut mesh| {
         mesh.apply([strict()]);
         mesh.outsider.wait_until_refused(WEB).await;
-        let ports: Vec<_> = (10_000..50_000).step_by(2).chain([8_080]).map(|port| port.to_string()).collect();
-        mesh.cluster
-            .network
-            .annotations
-            .insert("isthmus.dev/exclude-inbound-ports".to_owned(), ports.join(","));
+        let ports: Vec<_> = (10_000..50_000)
+            .step_by(2)
+            .chain([8_080])
+            .map(|port| port.to_string())
+            .collect();
+        mesh.cluster.network.annotations.insert(
+            "isthmus.dev/exclude-inbound-ports".to_owned(),
+            ports.join(","),
+        );
         mesh.apply([]);
         mesh.outsider.wait_until_it_reaches(WEB).await;
     });
@@ -68,13 +75,19 @@ fn client_follows_the_tcp_route_of_its_namespace() {
             )
         };
         mesh.cluster.semantics = Semantics::Istio;
-        mesh.apply(service("outsider", "10.96.0.2", ("tcp", 80), &[parse(OUTSIDER)]));
+        mesh.apply(service(
+            "outsider",
+            "10.96.0.2",
+            ("tcp", 80),
+            &[parse(OUTSIDER)],
+        ));
         for (clients, is_routed) in [(".", true), ("shop", false)] {
             mesh.apply([route(clients)]);
             let server = if is_routed { &mesh.outsider } else { &mesh.web };
             let reaches_server = async || {
                 let before = server.accepted.load(Ordering::SeqCst);
-                mesh.db.reaches(WEB_SERVICE).await && server.accepted.load(Ordering::SeqCst) > before
+                mesh.db.reaches(WEB_SERVICE).await
+                    && server.accepted.load(Ordering::SeqCst) > before
             };
             eventually(DEADLINE, reaches_server).await.expect(clients);
         }
@@ -91,7 +104,10 @@ fn policy_decides_by_the_service_account_of_the_client() {
         let before = mesh.web.accepted.load(Ordering::SeqCst);
         assert!(!mesh.outsider.reaches(WEB).await && mesh.db.reaches(WEB).await);
         let accepted = mesh.web.accepted.load(Ordering::SeqCst) - before;
-        assert_eq!(accepted, 1, "the denied connection has reached the application");
+        assert_eq!(
+            accepted, 1,
+            "the denied connection has reached the application"
+        );
     });
 }
 
@@ -100,7 +116,10 @@ fn policy_closes_only_the_connections_that_it_denies() {
     isolated(async |mut mesh| {
         let mut denied = mesh.db.connect(WEB).await.unwrap();
         let mut allowed = mesh.db.connect("10.0.0.1:5432").await.unwrap();
-        mesh.apply([policy("DENY", json!({"to": [{"operation": {"ports": ["8080"]}}]}))]);
+        mesh.apply([policy(
+            "DENY",
+            json!({"to": [{"operation": {"ports": ["8080"]}}]}),
+        )]);
         wait_until_closed(&mut denied).await;
         assert!(is_open(&mut allowed).await);
     });
@@ -110,9 +129,13 @@ fn policy_closes_only_the_connections_that_it_denies() {
 fn revocation_closes_and_refuses_the_connections_of_an_identity() {
     isolated(async |mut mesh| {
         let mut connection = mesh.db.connect(WEB).await.unwrap();
-        let bundle =
-            Arc::make_mut(&mut mesh.federation.trust).bundles.get_mut(&trust_domain("east")).unwrap();
-        bundle.revoked.insert(Revoked::Identity(parse("spiffe://east.lab/ns/demo/sa/db")));
+        let bundle = Arc::make_mut(&mut mesh.federation.trust)
+            .bundles
+            .get_mut(&trust_domain("east"))
+            .unwrap();
+        bundle
+            .revoked
+            .insert(Revoked::Identity(parse("spiffe://east.lab/ns/demo/sa/db")));
         mesh.apply([]);
         wait_until_closed(&mut connection).await;
         mesh.db.wait_until_refused(WEB).await;
@@ -124,7 +147,11 @@ fn revocation_closes_and_refuses_the_connections_of_an_identity() {
 fn bulk_data_half_close_and_reset_arrive_as_without_a_proxy() {
     isolated(async |mesh| {
         let sent: Vec<u8> = (0..=250).cycle().take(3_000_000).collect();
-        for (client, server) in [(&mesh.outsider, OUTSIDER), (&mesh.outsider, WEB), (&mesh.db, WEB_SERVICE)] {
+        for (client, server) in [
+            (&mesh.outsider, OUTSIDER),
+            (&mesh.outsider, WEB),
+            (&mesh.db, WEB_SERVICE),
+        ] {
             let (mut reader, mut writer) = client.connect(server).await.unwrap().into_split();
             let mut received = Vec::new();
             let write = async {
@@ -147,7 +174,12 @@ fn bulk_data_half_close_and_reset_arrive_as_without_a_proxy() {
 #[test]
 fn connection_fails_over_from_an_endpoint_that_refuses_it() {
     isolated(async |mut mesh| {
-        mesh.apply(service("both", "10.96.0.2", ("tcp", 80), &[parse("10.0.0.1:1"), parse(OUTSIDER)]));
+        mesh.apply(service(
+            "both",
+            "10.96.0.2",
+            ("tcp", 80),
+            &[parse("10.0.0.1:1"), parse(OUTSIDER)],
+        ));
         mesh.db.wait_until_it_reaches("10.96.0.2:80").await;
         for _ in 0..30 {
             assert!(mesh.db.reaches("10.96.0.2:80").await);

@@ -12,7 +12,9 @@ use super::{Mesh, WEB, WEB_SERVICE, isolated, kill, shell, strict};
 use crate::support::DEADLINE;
 
 async fn passes_as_kubelet() -> bool {
-    let Ok(mut stream) = TcpStream::connect(WEB).await else { return false };
+    let Ok(mut stream) = TcpStream::connect(WEB).await else {
+        return false;
+    };
     is_open(&mut stream).await
 }
 
@@ -40,9 +42,11 @@ fn only_the_kubelet_bypasses_policies_with_any_ttl() {
         mesh.cluster.network.probe_ports.insert(8_080);
         mesh.apply([strict()]);
         mesh.outsider.wait_until_refused(WEB).await;
-        eventually(DEADLINE, async || rules(&mesh.web).contains("8080") && passes_as_kubelet().await)
-            .await
-            .unwrap();
+        eventually(DEADLINE, async || {
+            rules(&mesh.web).contains("8080") && passes_as_kubelet().await
+        })
+        .await
+        .unwrap();
         assert!(!mesh.outsider.reaches(&node_port).await);
 
         mesh.web.shell("nft 'table ip cni { chain c { type filter hook prerouting priority -300; iifname != lo ip ttl set 60; }; }'");
@@ -55,13 +59,21 @@ fn connections_outlast_all_processes_of_their_pod() {
     isolated(async |mut mesh| {
         let mut connection = mesh.db.connect(WEB).await.unwrap();
         let mut port = 9_000;
-        for change in [Host::end_container, Host::start_container, Host::end_container] {
+        for change in [
+            Host::end_container,
+            Host::start_container,
+            Host::end_container,
+        ] {
             change(&mut mesh.web);
             // New rules show that the node proxy has seen the change.
             port += 1;
             mesh.cluster.network.probe_ports.insert(port);
             mesh.apply([]);
-            eventually(DEADLINE, async || rules(&mesh.web).contains(&port.to_string())).await.unwrap();
+            eventually(DEADLINE, async || {
+                rules(&mesh.web).contains(&port.to_string())
+            })
+            .await
+            .unwrap();
             assert!(is_open(&mut connection).await);
         }
     });
@@ -71,15 +83,27 @@ fn connections_outlast_all_processes_of_their_pod() {
 fn node_proxy_takes_no_pod_until_its_self_test_passes() {
     isolated(async |mut mesh| {
         let (before, programs) = (rules(&mesh.web), mesh.directory.path().to_owned());
-        mesh.proxies.push(mesh.proxy_command("a", "").env("PATH", &programs).spawn().unwrap());
-        let (node, cause) = eventually(DEADLINE, async || failures(&mesh).pop()).await.unwrap();
-        assert!(node == "a" && cause.contains("no pod can join"), "{node}: {cause}");
+        mesh.proxies.push(
+            mesh.proxy_command("a", "")
+                .env("PATH", &programs)
+                .spawn()
+                .unwrap(),
+        );
+        let (node, cause) = eventually(DEADLINE, async || failures(&mesh).pop())
+            .await
+            .unwrap();
+        assert!(
+            node == "a" && cause.contains("no pod can join"),
+            "{node}: {cause}"
+        );
         assert!(rules(&mesh.web) == before && mesh.db.reaches(WEB_SERVICE).await);
 
         symlink(shell("command -v nft").trim(), programs.join("nft")).unwrap();
-        eventually(DEADLINE, async || failures(&mesh).is_empty() && rules(&mesh.web) != before)
-            .await
-            .unwrap();
+        eventually(DEADLINE, async || {
+            failures(&mesh).is_empty() && rules(&mesh.web) != before
+        })
+        .await
+        .unwrap();
     });
 }
 
@@ -88,9 +112,15 @@ fn node_proxy_with_a_missing_cni_directory_serves_its_pods_and_names_the_directo
     isolated(async |mut mesh| {
         let (before, missing) = (rules(&mesh.web), mesh.directory.path().join("missing"));
         let keys = format!("cni = {{conf_dir = {missing:?}, bin_dir = {missing:?}}}");
-        mesh.proxies.push(mesh.proxy_command("a", &keys).spawn().unwrap());
-        let (_, cause) = eventually(DEADLINE, async || failures(&mesh).pop()).await.unwrap();
-        assert!(cause.contains("missing does not exist; set ambient.cni."), "{cause}");
+        mesh.proxies
+            .push(mesh.proxy_command("a", &keys).spawn().unwrap());
+        let (_, cause) = eventually(DEADLINE, async || failures(&mesh).pop())
+            .await
+            .unwrap();
+        assert!(
+            cause.contains("missing does not exist; set ambient.cni."),
+            "{cause}"
+        );
         assert!(rules(&mesh.web) != before && mesh.db.reaches(WEB_SERVICE).await);
     });
 }

@@ -53,14 +53,28 @@ pub(super) struct Condition {
 
 impl Container {
     fn probe_ports(&self) -> impl Iterator<Item = u16> {
-        let Self { startup_probe, readiness_probe, liveness_probe, lifecycle, .. } = self;
-        let handlers =
-            [startup_probe, readiness_probe, liveness_probe, &lifecycle.post_start, &lifecycle.pre_stop];
+        let Self {
+            startup_probe,
+            readiness_probe,
+            liveness_probe,
+            lifecycle,
+            ..
+        } = self;
+        let handlers = [
+            startup_probe,
+            readiness_probe,
+            liveness_probe,
+            &lifecycle.post_start,
+            &lifecycle.pre_stop,
+        ];
         handlers.into_iter().filter_map(|handler| {
             let number = match &handler.action.as_ref()?.port {
                 IntOrString::Int(number) => *number,
                 IntOrString::String(name) => {
-                    self.ports.iter().find(|port| port.name == *name)?.container_port
+                    self.ports
+                        .iter()
+                        .find(|port| port.name == *name)?
+                        .container_port
                 }
             };
             number.try_into().ok()
@@ -70,15 +84,29 @@ impl Container {
 
 pub(super) fn decode(metadata: &Metadata, spec: &Spec, status: &Status) -> PodNetwork {
     let containers = || spec.init_containers.iter().chain(&spec.containers);
-    let annotations = metadata.annotations.iter().filter(|(name, _)| name.starts_with("isthmus.dev/"));
-    let condition = status.conditions.iter().find(|condition| condition.r#type == CONDITION);
+    let annotations = metadata
+        .annotations
+        .iter()
+        .filter(|(name, _)| name.starts_with("isthmus.dev/"));
+    let condition = status
+        .conditions
+        .iter()
+        .find(|condition| condition.r#type == CONDITION);
     PodNetwork {
         uid: metadata.uid.clone(),
-        annotations: annotations.map(|(name, value)| (name.clone(), value.clone())).collect(),
+        annotations: annotations
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect(),
         probe_ports: containers().flat_map(Container::probe_ports).collect(),
-        has_proxy: has_proxy(&metadata.labels, containers().map(|container| container.name.as_str())),
+        has_proxy: has_proxy(
+            &metadata.labels,
+            containers().map(|container| container.name.as_str()),
+        ),
         machine: None,
-        waits_for_rules: spec.init_containers.iter().any(|container| container.name == WAIT_CONTAINER),
+        waits_for_rules: spec
+            .init_containers
+            .iter()
+            .any(|container| container.name == WAIT_CONTAINER),
         condition: condition.map(|condition| condition.status == "True"),
     }
 }

@@ -51,11 +51,19 @@ pub(crate) struct ForwardedZone {
 }
 
 pub(crate) fn dns(request: &Request, zone: &ForwardedZone) -> Verdict {
-    let Request { from, to, calls, .. } = request;
+    let Request {
+        from, to, calls, ..
+    } = request;
     let Some(error) = &calls.dns.error else {
-        return if calls.dns.micros.is_some() { Verdict::PASSED } else { Verdict::SKIPPED };
+        return if calls.dns.micros.is_some() {
+            Verdict::PASSED
+        } else {
+            Verdict::SKIPPED
+        };
     };
-    let ForwardedZone { kubectl, namespace, .. } = zone;
+    let ForwardedZone {
+        kubectl, namespace, ..
+    } = zone;
     let step = format!(
         "this command prints the configuration: {kubectl} exec deploy/isthmus-agent -- isthmus-agent coredns print --dns-service {namespace}/isthmus-dns"
     );
@@ -79,17 +87,24 @@ pub(crate) fn dns(request: &Request, zone: &ForwardedZone) -> Verdict {
         ),
         patience,
     );
-    Verdict { needs_manual_step: !zone.is_managed, ..failed }
+    Verdict {
+        needs_manual_step: !zone.is_managed,
+        ..failed
+    }
 }
 
 pub(crate) fn import(request: &Request) -> Verdict {
-    let Request { from, to, calls, .. } = request;
+    let Request {
+        from, to, calls, ..
+    } = request;
     let next_on_path = match &request.route {
         Route::Expected { next, .. } => next,
         Route::Missing(verdict) => return verdict.clone(),
     };
     let conditions = request.import.list("/status/conditions");
-    let rejection = conditions.iter().find(|condition| condition.text("/reason") == "WriteRefused");
+    let rejection = conditions
+        .iter()
+        .find(|condition| condition.text("/reason") == "WriteRefused");
     if let (Some(rejection), None) = (rejection, calls.tcp.micros) {
         return Verdict::failed(
             format!(
@@ -105,7 +120,11 @@ pub(crate) fn import(request: &Request) -> Verdict {
         return Verdict::failed(problem, "isthmus check", PROPAGATION_SECONDS);
     }
     // A new load balancer before the gateways of another cluster can need minutes.
-    let patience = if from == to { PROPAGATION_SECONDS } else { UNTIL_TIMEOUT };
+    let patience = if from == to {
+        PROPAGATION_SECONDS
+    } else {
+        UNTIL_TIMEOUT
+    };
     match (&calls.tcp.error, &calls.udp.error, &request.denial) {
         (Some(_), _, Some(denial)) => Verdict::inconclusive(
             format!(
@@ -113,7 +132,10 @@ pub(crate) fn import(request: &Request) -> Verdict {
             ),
             format!(
                 "to test it, allow {} to reach port 8080 in the system namespace of {to}",
-                request.identity.as_deref().unwrap_or("its east-west gateways")
+                request
+                    .identity
+                    .as_deref()
+                    .unwrap_or("its east-west gateways")
             ),
             0,
         ),
@@ -150,7 +172,14 @@ pub(crate) fn import(request: &Request) -> Verdict {
 
 /// The reason on an agent's page `access`, if a mesh policy denies the client. Other denials, such as a revocation, are failures.
 pub(crate) fn denial(page: &Value) -> Option<String> {
-    let decisions = page.list("/ports").iter().flat_map(|port| port.list("/decisions"));
-    let mut reasons = decisions.filter(|it| it.text("/verdict") == "refused").map(|it| it.text("/reason"));
-    reasons.find(|it| it.contains("AuthorizationPolic") || it.contains("PeerAuthentication")).map(detail)
+    let decisions = page
+        .list("/ports")
+        .iter()
+        .flat_map(|port| port.list("/decisions"));
+    let mut reasons = decisions
+        .filter(|it| it.text("/verdict") == "refused")
+        .map(|it| it.text("/reason"));
+    reasons
+        .find(|it| it.contains("AuthorizationPolic") || it.contains("PeerAuthentication"))
+        .map(detail)
 }

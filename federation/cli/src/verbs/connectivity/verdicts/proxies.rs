@@ -15,12 +15,18 @@ const ADMISSION_SECONDS: u64 = 20;
 /// A proxy on a busy node gets its configuration, or a registry recovers.
 const START_SECONDS: u64 = 45;
 /// What `nft` prints if the kernel lacks nftables, or a part of it.
-const NFT_ERRORS: [&str; 3] =
-    ["Could not process rule", "Unable to initialize Netlink socket", "cache initialization failed"];
+const NFT_ERRORS: [&str; 3] = [
+    "Could not process rule",
+    "Unable to initialize Netlink socket",
+    "cache initialization failed",
+];
 
 pub(crate) fn without_namespace(cluster: &str, error: &str) -> Verdict {
     Verdict::inconclusive(
-        format!("the probes with a proxy cannot have a namespace in {cluster}: {}", detail(error)),
+        format!(
+            "the probes with a proxy cannot have a namespace in {cluster}: {}",
+            detail(error)
+        ),
         "run isthmus check --connectivity with the permission to create namespaces",
         0,
     )
@@ -31,8 +37,15 @@ pub(crate) fn webhook(cluster: &str, port: &str, rejection: Option<&str>) -> Ver
     match rejection {
         Some(error) if error.contains(".isthmus.dev\" denied the request") => Verdict::PASSED,
         Some(error) => failed_webhook(cluster, port, error).unwrap_or_else(|| {
-            let problem = format!("{cluster} rejects a pod before it calls the webhook: {}", detail(error));
-            Verdict::inconclusive(problem, "allow pods in the namespaces isthmus-probe-*", ADMISSION_SECONDS)
+            let problem = format!(
+                "{cluster} rejects a pod before it calls the webhook: {}",
+                detail(error)
+            );
+            Verdict::inconclusive(
+                problem,
+                "allow pods in the namespaces isthmus-probe-*",
+                ADMISSION_SECONDS,
+            )
         }),
         None => not_injected(cluster),
     }
@@ -53,16 +66,24 @@ fn failed_webhook(cluster: &str, port: &str, error: &str) -> Option<Verdict> {
         return None;
     }
     let next = if cause.contains("no endpoints available") || cause.contains("x509") {
-        "read the log of the agent: it must be ready, and it sets the certificate of the webhook".to_owned()
+        "read the log of the agent: it must be ready, and it sets the certificate of the webhook"
+            .to_owned()
     } else if cause.contains("Address is not allowed") {
         "the control plane has no route to pods: set agent.hostNetwork=true".to_owned()
     } else {
-        let other = if port == "10250" { "" } else { ", such as 10250" };
+        let other = if port == "10250" {
+            ""
+        } else {
+            ", such as 10250"
+        };
         format!(
             "let the control plane reach the pods of the agent at TCP port {port}, or set sidecars.webhookPort to a port that the firewall allows{other}; if it has no route to pods, set agent.hostNetwork=true"
         )
     };
-    let problem = format!("the API server of {cluster} cannot call the webhook: {}", detail(cause));
+    let problem = format!(
+        "the API server of {cluster} cannot call the webhook: {}",
+        detail(cause)
+    );
     Some(Verdict::failed(problem, next, ADMISSION_SECONDS))
 }
 
@@ -81,92 +102,172 @@ pub(crate) struct Start<'a> {
 }
 
 fn subject(check: Check) -> &'static str {
-    if check == Check::Sidecar { "a pod with a sidecar" } else { "an ambient pod" }
+    if check == Check::Sidecar {
+        "a pod with a sidecar"
+    } else {
+        "an ambient pod"
+    }
 }
 
 /// The status of the first init container that has neither succeeded, nor started as a sidecar.
 pub(crate) fn blocking_container(pod: &Value) -> Option<&Value> {
-    pod.list("/status/initContainerStatuses").iter().find(|status| !status.is_true("/ready"))
+    pod.list("/status/initContainerStatuses")
+        .iter()
+        .find(|status| !status.is_true("/ready"))
 }
 
 pub(crate) fn start(start: &Start<'_>) -> Verdict {
-    let Start { cluster, check, warning, log, .. } = *start;
-    let Some(pod) = start.pod else { return rejected(start) };
-    if !pod.list("/spec/initContainers").iter().any(|it| it.text("/name").starts_with("isthmus-")) {
-        return Verdict { patience_seconds: 0, ..not_injected(cluster) };
+    let Start {
+        cluster,
+        check,
+        warning,
+        log,
+        ..
+    } = *start;
+    let Some(pod) = start.pod else {
+        return rejected(start);
+    };
+    if !pod
+        .list("/spec/initContainers")
+        .iter()
+        .any(|it| it.text("/name").starts_with("isthmus-"))
+    {
+        return Verdict {
+            patience_seconds: 0,
+            ..not_injected(cluster)
+        };
     }
     if pod.condition("Ready", "True").is_some() {
         return Verdict::PASSED;
     }
     let failed = |cause: &str, next: &str, patience| {
         Verdict::failed(
-            format!("{} does not start in {cluster}: {}", subject(check), detail(cause)),
+            format!(
+                "{} does not start in {cluster}: {}",
+                subject(check),
+                detail(cause)
+            ),
             next,
             patience,
         )
     };
-    if let Some(line) = log.lines().find(|line| NFT_ERRORS.iter().any(|error| line.contains(error))) {
-        let cause =
-            format!("the kernel of {} rejects the nftables rules: {line}", pod.text("/spec/nodeName"));
+    if let Some(line) = log
+        .lines()
+        .find(|line| NFT_ERRORS.iter().any(|error| line.contains(error)))
+    {
+        let cause = format!(
+            "the kernel of {} rejects the nftables rules: {line}",
+            pod.text("/spec/nodeName")
+        );
         let next = "use nodes whose kernel has nftables with NAT; see docs/getting-started/requirements.md. Imports work without sidecars and ambient mode";
         return failed(&cause, next, 0);
     }
     let container = blocking_container(pod).unwrap_or(&Value::Null);
-    let (name, reason) = (container.text("/name"), container.text("/state/waiting/reason"));
+    let (name, reason) = (
+        container.text("/name"),
+        container.text("/state/waiting/reason"),
+    );
     if reason.contains("Image") {
-        let cause = format!("its node cannot get the image {} ({reason})", container.text("/image"));
-        let patience = if reason.contains("Never") || reason.contains("Invalid") { 0 } else { START_SECONDS };
-        return failed(&cause, "set sidecars.image, image.repository or image.pullSecrets", patience);
+        let cause = format!(
+            "its node cannot get the image {} ({reason})",
+            container.text("/image")
+        );
+        let patience = if reason.contains("Never") || reason.contains("Invalid") {
+            0
+        } else {
+            START_SECONDS
+        };
+        return failed(
+            &cause,
+            "set sidecars.image, image.repository or image.pullSecrets",
+            patience,
+        );
     }
-    let has_run = !container.at("/state/running").is_null() || container.number("/restartCount") > 0;
+    let has_run =
+        !container.at("/state/running").is_null() || container.number("/restartCount") > 0;
     if !has_run {
-        let cause = if warning.is_empty() { "its containers have not started" } else { warning };
+        let cause = if warning.is_empty() {
+            "its containers have not started"
+        } else {
+            warning
+        };
         return failed(cause, "remove the cause, or allow more time", UNTIL_TIMEOUT);
     }
-    let is_problem =
-        |line: &&str| ["error", "warn", "critical"].iter().any(|it| line.to_lowercase().contains(it));
+    let is_problem = |line: &&str| {
+        ["error", "warn", "critical"]
+            .iter()
+            .any(|it| line.to_lowercase().contains(it))
+    };
     let next = match check {
         Check::Sidecar => {
             "let pods reach the agent at TCP port 15012; with sidecars.capture=node, read the log of isthmus-capture"
         }
         _ => "isthmus check shows the self-test of each node proxy",
     };
-    let cause =
-        format!("its container {name} is not ready. {}", log.lines().rfind(is_problem).unwrap_or(warning));
+    let cause = format!(
+        "its container {name} is not ready. {}",
+        log.lines().rfind(is_problem).unwrap_or(warning)
+    );
     failed(&cause, next, START_SECONDS)
 }
 
-fn rejected(&Start { cluster, check, webhook_port, warning, .. }: &Start<'_>) -> Verdict {
+fn rejected(
+    &Start {
+        cluster,
+        check,
+        webhook_port,
+        warning,
+        ..
+    }: &Start<'_>,
+) -> Verdict {
     if let Some(verdict) = failed_webhook(cluster, webhook_port, warning) {
         return verdict;
     }
     let has = |text| warning.contains(text);
     let (next, patience) = if warning.is_empty() {
-        let problem = format!("the Job controller of {cluster} has not created {}", subject(check));
+        let problem = format!(
+            "the Job controller of {cluster} has not created {}",
+            subject(check)
+        );
         return Verdict::failed(problem, "check the controller manager", UNTIL_TIMEOUT);
     } else if has("isthmus-capture") || has("NET_ADMIN") {
-        ("set sidecars.capture=node, so that pods need no privileges", 0)
+        (
+            "set sidecars.capture=node, so that pods need no privileges",
+            0,
+        )
     } else if has("usage per Container") || has("usage per Pod") || has("exceeded quota") {
-        ("set sidecars.resources to amounts that the LimitRange or the quota allows", 0)
+        (
+            "set sidecars.resources to amounts that the LimitRange or the quota allows",
+            0,
+        )
     } else {
         (
             "allow the containers of Isthmus in this policy; see docs/operations/platforms.md",
             ADMISSION_SECONDS,
         )
     };
-    let problem = format!("a new namespace of {cluster} rejects {}: {}", subject(check), detail(warning));
+    let problem = format!(
+        "a new namespace of {cluster} rejects {}: {}",
+        subject(check),
+        detail(warning)
+    );
     Verdict::failed(problem, next, patience)
 }
 
 /// A request through a proxy has failed. `rules` are the mesh-wide resources that can explain it.
 pub(crate) fn failed_call(cluster: &str, check: Check, error: &str, rules: &[String]) -> Verdict {
-    let problem =
-        format!("{} in {cluster} cannot call a Service of the system namespace: {error}", subject(check));
+    let problem = format!(
+        "{} in {cluster} cannot call a Service of the system namespace: {error}",
+        subject(check)
+    );
     if rules.is_empty() {
         let next = "allow connections between namespaces in the network policies of the cluster, and run isthmus proxy status";
         return Verdict::failed(problem, next, ADMISSION_SECONDS);
     }
-    let next = format!("these resources apply to all sidecars, and can be the cause: {}", abbreviate(rules));
+    let next = format!(
+        "these resources apply to all sidecars, and can be the cause: {}",
+        abbreviate(rules)
+    );
     Verdict::inconclusive(problem, next, ADMISSION_SECONDS)
 }
 

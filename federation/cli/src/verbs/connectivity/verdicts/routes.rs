@@ -21,7 +21,10 @@ pub(crate) enum Route {
 /// For a cluster that calls itself, or that has not registered.
 impl Default for Route {
     fn default() -> Self {
-        Self::Expected { path: Path::Direct, next: "isthmus check".to_owned() }
+        Self::Expected {
+            path: Path::Direct,
+            next: "isthmus check".to_owned(),
+        }
     }
 }
 
@@ -34,23 +37,34 @@ impl Route {
         context: &str,
     ) -> Self {
         let clusters = &catalog.view.clusters;
-        let (Some(caller), Some(exporter), true) = (clusters.get(from), clusters.get(to), from != to) else {
+        let (Some(caller), Some(exporter), true) =
+            (clusters.get(from), clusters.get(to), from != to)
+        else {
             return Self::default();
         };
         let possible = exporter.paths_from(caller, clusters);
         // The ranking also knows the policies and the links, but only after the export has arrived.
-        let ranking =
-            service.zip(NonZeroU16::new(PORT)).map(|(service, port)| catalog.rank(from, service, port));
-        let ranked = ranking.iter().flat_map(|it| &it.exporters).find(|it| it.cluster == *to);
+        let ranking = service
+            .zip(NonZeroU16::new(PORT))
+            .map(|(service, port)| catalog.rank(from, service, port));
+        let ranked = ranking
+            .iter()
+            .flat_map(|it| &it.exporters)
+            .find(|it| it.cluster == *to);
         let join = format!("isthmus join --context {context}");
         let Some(path) = ranked.map_or(&possible, |it| &it.paths).first().cloned() else {
             let (cause, next) = if !possible.is_empty() {
                 (
                     format!("allowedRegions of a FailoverPolicy in {from} excludes its relays"),
-                    format!("allow the region of a relay, or name another one: {join} --relays CLUSTER"),
+                    format!(
+                        "allow the region of a relay, or name another one: {join} --relays CLUSTER"
+                    ),
                 )
             } else if caller.connectivity.is_none() {
-                (format!("{from} runs a release that connects only directly"), "isthmus upgrade".to_owned())
+                (
+                    format!("{from} runs a release that connects only directly"),
+                    "isthmus upgrade".to_owned(),
+                )
             } else {
                 let is_usable = |relay: &&Cluster| relay.is_relay() && relay.id != *from;
                 let next = match clusters.values().find(is_usable) {
@@ -59,9 +73,13 @@ impl Route {
                         "make a third cluster a relay with isthmus join --context CONTEXT --relay, and name it: {join} --relays CLUSTER"
                     ),
                 };
-                (format!("it can open no reverse session to {from}, and has no working relay"), next)
+                (
+                    format!("it can open no reverse session to {from}, and has no working relay"),
+                    next,
+                )
             };
-            let problem = format!("{from} has no path to {to}, which has no inbound address: {cause}");
+            let problem =
+                format!("{from} has no path to {to}, which has no inbound address: {cause}");
             return Self::Missing(Verdict::inconclusive(problem, next, 0));
         };
         let internal = "allow TCP port 15444 between the gateway pods of";
@@ -98,13 +116,17 @@ impl Route {
 
 /// Whether `caller` connects to the private addresses of `cluster`.
 fn is_private(cluster: &Cluster, caller: &Cluster) -> bool {
-    !cluster.private_gateways().is_empty() && cluster.gateways_for(caller) == Some(cluster.private_gateways())
+    !cluster.private_gateways().is_empty()
+        && cluster.gateways_for(caller) == Some(cluster.private_gateways())
 }
 
 fn addresses(cluster: &Cluster, caller: &Cluster) -> String {
     if is_private(cluster, caller) {
         return abbreviate(&Vec::from_iter(
-            cluster.private_gateways().iter().map(|it| it.address.to_string()),
+            cluster
+                .private_gateways()
+                .iter()
+                .map(|it| it.address.to_string()),
         ));
     }
     abbreviate(&cluster.gateway_host_ports())

@@ -24,13 +24,23 @@ pub(super) struct ExpectedHost {
 }
 
 /// The granted hosts of the zone that have an address. The others are problems.
-pub(super) fn answers(hosts: &[Host], zone: &GlobalHost, problems: &mut Vec<Problem>) -> Vec<ExpectedHost> {
+pub(super) fn answers(
+    hosts: &[Host],
+    zone: &GlobalHost,
+    problems: &mut Vec<Problem>,
+) -> Vec<ExpectedHost> {
     let mut expected = Vec::new();
-    for entry in hosts.iter().filter(|it| is_in_zone(&it.host, zone) && !it.is_unpublished_wildcard()) {
+    for entry in hosts
+        .iter()
+        .filter(|it| is_in_zone(&it.host, zone) && !it.is_unpublished_wildcard())
+    {
         let host = &entry.host;
         let granted = Vec::from_iter(entry.clusters.iter().filter(|it| it.grant.is_some()));
         let allowed = BTreeSet::from_iter(granted.iter().flat_map(|it| {
-            let alias = it.alias.as_ref().map(|alias| alias.trim_end_matches('.').to_ascii_lowercase());
+            let alias = it
+                .alias
+                .as_ref()
+                .map(|alias| alias.trim_end_matches('.').to_ascii_lowercase());
             it.addresses.iter().map(ToString::to_string).chain(alias)
         }));
         if !allowed.is_empty() {
@@ -41,7 +51,10 @@ pub(super) fn answers(hosts: &[Host], zone: &GlobalHost, problems: &mut Vec<Prob
             }));
         } else if !granted.is_empty() {
             let text = format!("no granted cluster has an address for {host}");
-            problems.push(Problem::new(text, "show the state of its clusters: isthmus dns hosts"));
+            problems.push(Problem::new(
+                text,
+                "show the state of its clusters: isthmus dns hosts",
+            ));
         }
     }
     expected
@@ -49,13 +62,17 @@ pub(super) fn answers(hosts: &[Host], zone: &GlobalHost, problems: &mut Vec<Prob
 
 /// A name in the zone that has the answers of `host`. `None` if a more specific wildcard covers the whole zone.
 fn sample_name(host: &GlobalHost, zone: &GlobalHost, hosts: &[Host]) -> Option<Name> {
-    let Some(parent) = host.as_str().strip_prefix("*.") else { return Some(to_name(host)) };
+    let Some(parent) = host.as_str().strip_prefix("*.") else {
+        return Some(to_name(host));
+    };
     let parent: GlobalHost = parent.parse().ok()?;
     if is_in_zone(&parent, zone) {
         return to_name(&parent).prepend_label(SAMPLE_LABEL).ok();
     }
     let below_zone: GlobalHost = format!("*.{zone}").parse().ok()?;
-    let most_specific = below_zone.patterns().find(|pattern| hosts.iter().any(|it| it.host == *pattern))?;
+    let most_specific = below_zone
+        .patterns()
+        .find(|pattern| hosts.iter().any(|it| it.host == *pattern))?;
     if most_specific != *host {
         return None;
     }

@@ -31,21 +31,42 @@ pub(super) async fn delegation(
 ) -> Result<NameServers, Problem> {
     let system = || {
         let text = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-        probe::name_servers(&text).into_iter().map(|address| (address, 53).into()).collect()
+        probe::name_servers(&text)
+            .into_iter()
+            .map(|address| (address, 53).into())
+            .collect()
     };
-    let resolvers =
-        Resolvers { addresses: arguments.resolver.map_or_else(system, |it| vec![it]), port: arguments.port };
+    let resolvers = Resolvers {
+        addresses: arguments.resolver.map_or_else(system, |it| vec![it]),
+        port: arguments.port,
+    };
     let zone = to_name(&arguments.zone);
     let (parent, response) = resolvers.ask_parent(&zone).await?;
     let mut names = name_servers_in(&response.authorities, &zone);
     // A server with both zones answers instead of referring.
     names.extend(name_servers_in(&response.answers, &zone));
     if names.is_empty() {
-        let print = format!("isthmus dns delegation {} --context CONTEXT", arguments.zone);
-        let text = format!("the parent zone {} does not delegate {}", to_text(&parent), arguments.zone);
-        return Err(Problem::new(text, format!("add the records that this command prints: {print}")));
+        let print = format!(
+            "isthmus dns delegation {} --context CONTEXT",
+            arguments.zone
+        );
+        let text = format!(
+            "the parent zone {} does not delegate {}",
+            to_text(&parent),
+            arguments.zone
+        );
+        return Err(Problem::new(
+            text,
+            format!("add the records that this command prints: {print}"),
+        ));
     }
-    let found = join_all(names.iter().take(MAX_SERVERS).map(|name| resolvers.addresses_of(name))).await;
+    let found = join_all(
+        names
+            .iter()
+            .take(MAX_SERVERS)
+            .map(|name| resolvers.addresses_of(name)),
+    )
+    .await;
     let mut delegated = NameServers::new();
     for (name, addresses) in names.into_iter().zip(found) {
         let addresses = addresses.unwrap_or_else(|problem| {
@@ -64,7 +85,11 @@ impl Resolvers {
         let mut last = "they have no addresses".to_owned();
         for name in names.iter().take(MAX_SERVERS) {
             for address in self.addresses_of(name).await.unwrap_or_default() {
-                let server = Server { address, transport: Transport::Udp, asks_recursion: false };
+                let server = Server {
+                    address,
+                    transport: Transport::Udp,
+                    asks_recursion: false,
+                };
                 last = match server.ask(zone, RecordType::NS).await {
                     Ok(response) if is_conclusive(&response) => return Ok((parent, response)),
                     Ok(response) => format!("{address} answers {}", code_of(&response)),
@@ -73,7 +98,10 @@ impl Resolvers {
             }
         }
         Err(Problem::new(
-            format!("no name server of the parent zone {} answers: {last}", to_text(&parent)),
+            format!(
+                "no name server of the parent zone {} answers: {last}",
+                to_text(&parent)
+            ),
             "run this command where DNS queries may leave the network, or skip the parent zone with --name-server NAME=IP",
         ))
     }
@@ -83,23 +111,37 @@ impl Resolvers {
         let mut parent = zone.clone();
         while !parent.is_root() {
             parent = parent.base_name();
-            let names = name_servers_in(&self.resolve(&parent, RecordType::NS).await?.answers, &parent);
+            let names = name_servers_in(
+                &self.resolve(&parent, RecordType::NS).await?.answers,
+                &parent,
+            );
             if !names.is_empty() {
                 return Ok((parent, names));
             }
         }
-        Err(Problem::new(format!("the resolver knows no parent zone of {}", to_text(zone)), OTHER_RESOLVER))
+        Err(Problem::new(
+            format!("the resolver knows no parent zone of {}", to_text(zone)),
+            OTHER_RESOLVER,
+        ))
     }
 
     /// At least one address.
     async fn addresses_of(&self, name: &Name) -> Result<BTreeSet<SocketAddr>, Problem> {
-        let (ipv4, ipv6) =
-            tokio::join!(self.resolve(name, RecordType::A), self.resolve(name, RecordType::AAAA));
-        let records = ipv4?.answers.into_iter().chain(ipv6.into_iter().flat_map(|response| response.answers));
-        let addresses =
-            records.filter(|record| record.name == *name).filter_map(|record| record.data.ip_addr());
+        let (ipv4, ipv6) = tokio::join!(
+            self.resolve(name, RecordType::A),
+            self.resolve(name, RecordType::AAAA)
+        );
+        let records = ipv4?
+            .answers
+            .into_iter()
+            .chain(ipv6.into_iter().flat_map(|response| response.answers));
+        let addresses = records
+            .filter(|record| record.name == *name)
+            .filter_map(|record| record.data.ip_addr());
         let addresses = BTreeSet::from_iter(
-            addresses.take(MAX_SERVERS).map(|address| SocketAddr::new(address, self.port)),
+            addresses
+                .take(MAX_SERVERS)
+                .map(|address| SocketAddr::new(address, self.port)),
         );
         if addresses.is_empty() {
             let text = format!("the name server {} has no address", to_text(name));
@@ -114,7 +156,11 @@ impl Resolvers {
     async fn resolve(&self, name: &Name, kind: RecordType) -> Result<Message, Problem> {
         let mut last = "/etc/resolv.conf has no resolver".to_owned();
         for &address in &self.addresses {
-            let server = Server { address, transport: Transport::Udp, asks_recursion: true };
+            let server = Server {
+                address,
+                transport: Transport::Udp,
+                asks_recursion: true,
+            };
             last = match server.ask(name, kind).await {
                 Ok(response) if is_conclusive(&response) => return Ok(response),
                 Ok(response) => format!("{address} answers {}", code_of(&response)),
@@ -122,12 +168,18 @@ impl Resolvers {
             };
         }
         Err(Problem::new(
-            format!("cannot resolve the {kind} records of {}: {last}", to_text(name)),
+            format!(
+                "cannot resolve the {kind} records of {}: {last}",
+                to_text(name)
+            ),
             OTHER_RESOLVER,
         ))
     }
 }
 
 fn is_conclusive(response: &Message) -> bool {
-    matches!(response.response_code, ResponseCode::NoError | ResponseCode::NXDomain)
+    matches!(
+        response.response_code,
+        ResponseCode::NoError | ResponseCode::NXDomain
+    )
 }

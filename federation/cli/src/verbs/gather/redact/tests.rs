@@ -19,17 +19,25 @@ fn custom_resources_keep_only_listed_fields() {
         "rules": [{"matches": [{"path": {"value": "/cart"}, "headers": [{"name": "x-user", "value": "/PLANTED"}]}]}],
         "newField": {"host": "PLANTED"},
     });
-    let redacted = objects(vec![json!({"apiVersion": "networking.istio.io/v1alpha3", "spec": spec})]);
+    let redacted = objects(vec![
+        json!({"apiVersion": "networking.istio.io/v1alpha3", "spec": spec}),
+    ]);
     assert!(!redacted.contains("PLANTED"), "{redacted}");
-    for kept in ["web", "HTTP_FILTER", "INSERT_FIRST", "inline_code", "/cart", "x-user"] {
+    for kept in [
+        "web",
+        "HTTP_FILTER",
+        "INSERT_FIRST",
+        "inline_code",
+        "/cart",
+        "x-user",
+    ] {
         assert!(redacted.contains(kept), "{kept}: {redacted}");
     }
 }
 
 #[test]
 fn headers_and_conditions_keep_only_their_names() {
-    let annotations =
-        json!({"kubectl.kubernetes.io/last-applied-configuration": "PLANTED", "isthmus.dev/scope": "east"});
+    let annotations = json!({"kubectl.kubernetes.io/last-applied-configuration": "PLANTED", "isthmus.dev/scope": "east"});
     let set = json!({"name": "PLANTED", "value": "PLANTED", "isthmus.dev/key": "PLANTED"});
     let spec = json!({
         "http": [{"match": [{"headers": {"x-key": {"exact": "PLANTED"}}}], "headers": {"request": {"set": set}}}],
@@ -41,9 +49,16 @@ fn headers_and_conditions_keep_only_their_names() {
     });
     let status = json!({"conditions": [{"reason": "Invalid", "message": "\"PLANTED\" is no header"}], "new": "PLANTED"});
     let metadata = json!({"name": "web", "annotations": annotations});
-    let resource =
-        json!({"apiVersion": "networking.istio.io/v1", "metadata": metadata, "spec": spec, "status": status});
-    let kept = ["web", "east", "request.headers[x-key]", "x-tenant", "shop", "Invalid", "is no header"];
+    let resource = json!({"apiVersion": "networking.istio.io/v1", "metadata": metadata, "spec": spec, "status": status});
+    let kept = [
+        "web",
+        "east",
+        "request.headers[x-key]",
+        "x-tenant",
+        "shop",
+        "Invalid",
+        "is no header",
+    ];
     assert_keeps(&objects(vec![resource]), &kept);
 }
 
@@ -62,10 +77,20 @@ fn built_in_kinds_keep_only_listed_fields() {
         "metadata": {"labels": {"app": "agent"}, "annotations": {"vault.example/login": "PLANTED", "checksum/http-proxy": "PLANTED"}},
         "spec": {"containers": [container], "volumes": [volume], "newField": {"name": "PLANTED"}},
     });
-    let deployment = json!({"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"template": template}});
+    let deployment =
+        json!({"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"template": template}});
     let event = json!({"apiVersion": "v1", "reason": "BackOff", "message": "hook `PLANTED` failed", "note": "PLANTED"});
-    let kept =
-        ["Deployment", "isthmus:1", "HTTPS_PROXY", "3Gi", "/livez", "agent", "keys", "BackOff", "failed"];
+    let kept = [
+        "Deployment",
+        "isthmus:1",
+        "HTTPS_PROXY",
+        "3Gi",
+        "/livez",
+        "agent",
+        "keys",
+        "BackOff",
+        "failed",
+    ];
     assert_keeps(&objects(vec![deployment, event]), &kept);
 }
 

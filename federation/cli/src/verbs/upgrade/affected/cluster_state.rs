@@ -66,29 +66,45 @@ impl ClusterState {
     }
 
     fn add(&mut self, object: &Value) {
-        let Ok(document) = Document::from_value(object) else { return };
+        let Ok(document) = Document::from_value(object) else {
+            return;
+        };
         let (key, labels) = (document.key().clone(), texts(object, "labels"));
-        let group = object.text("/apiVersion").rsplit_once('/').map_or("", |(group, _)| group);
+        let group = object
+            .text("/apiVersion")
+            .rsplit_once('/')
+            .map_or("", |(group, _)| group);
         match (group, object.text("/kind")) {
             ("", "Pod") => {
                 let has_sidecar = labels.contains_key(SIDECAR_LABEL);
-                let pods =
-                    if has_sidecar { &mut self.mesh.pods } else { &mut self.mesh.pods_without_sidecar };
+                let pods = if has_sidecar {
+                    &mut self.mesh.pods
+                } else {
+                    &mut self.mesh.pods_without_sidecar
+                };
                 pods.extend(pod(object).map(|pod| (key, pod.into())));
                 return;
             }
-            ("", "Namespace") => {
-                self.mesh.namespaces.extend(object.name().parse().map(|name| (name, labels.into())))
-            }
+            ("", "Namespace") => self
+                .mesh
+                .namespaces
+                .extend(object.name().parse().map(|name| (name, labels.into()))),
             // The agent does not read the slices that it writes for imports.
-            (_, "EndpointSlice") if labels.get(SLICE_MANAGED_BY).is_some_and(|by| by == "isthmus.dev") => {
+            (_, "EndpointSlice")
+                if labels
+                    .get(SLICE_MANAGED_BY)
+                    .is_some_and(|by| by == "isthmus.dev") =>
+            {
                 return;
             }
             _ => {}
         }
-        let is_kind =
-            |kind: &&AnyKind| (kind.resource.group, kind.resource.kind) == (group, object.text("/kind"));
-        let Some(kind) = KINDS.iter().find(is_kind) else { return };
+        let is_kind = |kind: &&AnyKind| {
+            (kind.resource.group, kind.resource.kind) == (group, object.text("/kind"))
+        };
+        let Some(kind) = KINDS.iter().find(is_kind) else {
+            return;
+        };
         match (kind.decode)(&document) {
             Ok(decoded) => drop(decoded.store(&key, &mut self.objects)),
             Err(finding) => self.add_invalid(&kind.resource, object, key, finding),
@@ -96,11 +112,23 @@ impl ClusterState {
     }
 
     /// Leaves out the objects that are for Kubernetes or for another controller.
-    fn add_invalid(&mut self, kind: &'static Resource, object: &Value, key: ObjectKey, finding: Finding) {
-        let Finding { field, message, verdict } = finding;
+    fn add_invalid(
+        &mut self,
+        kind: &'static Resource,
+        object: &Value,
+        key: ObjectKey,
+        finding: Finding,
+    ) {
+        let Finding {
+            field,
+            message,
+            verdict,
+        } = finding;
         // For a route at a Gateway, only the status shows whether the agent serves it.
         let parents = object.list("/status/parents").iter();
-        let own_parents: Vec<_> = parents.filter(|parent| RouteObject::is_own(parent)).collect();
+        let own_parents: Vec<_> = parents
+            .filter(|parent| RouteObject::is_own(parent))
+            .collect();
         let is_rejected = match verdict {
             Verdict::Invalid => !kind.is_built_in() && *kind != ServiceExport::RESOURCE,
             Verdict::Unsupported => kind.is_of_istio() || !own_parents.is_empty(),
@@ -110,27 +138,46 @@ impl ClusterState {
             return;
         }
         let subject = Subject::Object(kind, key);
-        let is_accepted = |it: &Value| it.text("/type") == "Accepted" && it.text("/status") == "True";
-        let is_served = own_parents.iter().flat_map(|parent| parent.list("/conditions")).any(is_accepted);
+        let is_accepted =
+            |it: &Value| it.text("/type") == "Accepted" && it.text("/status") == "True";
+        let is_served = own_parents
+            .iter()
+            .flat_map(|parent| parent.list("/conditions"))
+            .any(is_accepted);
         if !own_parents.is_empty() && !is_served {
             self.rejected_routes.push(subject.clone());
         }
-        let effect =
-            if is_security_policy(kind) { "the policy fails closed" } else { "the resource does not apply" };
+        let effect = if is_security_policy(kind) {
+            "the policy fails closed"
+        } else {
+            "the resource does not apply"
+        };
         let message = format!("{message}; correct it, or {effect}");
         let problem = Problem::of_object(Severity::Error, Reason::Field, subject, message);
-        self.invalid.push(Problem { field: Some(field.to_string()), ..problem });
+        self.invalid.push(Problem {
+            field: Some(field.to_string()),
+            ..problem
+        });
     }
 
     /// The findings of the translation and of the analysis.
     pub(super) fn findings(&self) -> Vec<AnalysisFinding> {
-        let Some(config) = self.plan_config() else { return Vec::new() };
-        let clusterset =
-            plan(&self.view, &LocalView::default(), &config, &FailoverContext::default()).clusterset;
+        let Some(config) = self.plan_config() else {
+            return Vec::new();
+        };
+        let clusterset = plan(
+            &self.view,
+            &LocalView::default(),
+            &config,
+            &FailoverContext::default(),
+        )
+        .clusterset;
         let (vips, grants) = (self.view.vips.iter(), &self.objects.reference_grants);
         let filter = EndpointFilter::new(&self.mesh, vips, grants, &self.settings.root);
-        let (mut translator, mesh) =
-            (Translator::new(self.settings.clone()), Arc::new(filter.filter_services()));
+        let (mut translator, mesh) = (
+            Translator::new(self.settings.clone()),
+            Arc::new(filter.filter_services()),
+        );
         let mut translate = |contents: Contents| {
             translator.translate(Input {
                 objects: &self.objects,
@@ -147,13 +194,18 @@ impl ClusterState {
         for _ in 0..2 {
             translation = translate(self.contents(&translation.references));
         }
-        let mut findings = analysis::check(&self.objects, &Inventory::new(&translation), &self.settings);
+        let mut findings =
+            analysis::check(&self.objects, &Inventory::new(&translation), &self.settings);
         findings.extend_from_slice(&translation.ingresses.problems);
         findings
     }
 
     fn plan_config(&self) -> Option<PlanConfig> {
-        let registered = self.view.clusters.get(&self.id).map(|cluster| cluster.trust_domain.clone());
+        let registered = self
+            .view
+            .clusters
+            .get(&self.id)
+            .map(|cluster| cluster.trust_domain.clone());
         Some(PlanConfig {
             cluster: self.id.clone(),
             trust_domain: registered.or_else(|| self.id.as_str().parse().ok())?,
@@ -170,12 +222,22 @@ impl ClusterState {
     fn contents(&self, references: &References) -> Contents {
         let mut contents = Contents::default();
         let pem = |key| {
-            if self.secrets.contains(key) { Ok(String::new()) } else { Err("does not exist".to_owned()) }
+            if self.secrets.contains(key) {
+                Ok(String::new())
+            } else {
+                Err("does not exist".to_owned())
+            }
         };
         for (_, reference) in references {
             match reference {
                 Reference::Certificate(key) => {
-                    let certificate = pem(key).map(|pem| Certificate { chain: pem.clone(), key: pem }.into());
+                    let certificate = pem(key).map(|pem| {
+                        Certificate {
+                            chain: pem.clone(),
+                            key: pem,
+                        }
+                        .into()
+                    });
                     contents.certificates.insert(key.clone(), certificate);
                 }
                 Reference::SecretAuthorities(key) => {
@@ -184,9 +246,11 @@ impl ClusterState {
                 Reference::Authorities(key) => {
                     drop(contents.authorities.insert(key.clone(), Ok(String::new())))
                 }
-                Reference::Parameters(key) => {
-                    drop(contents.parameters.insert(key.clone(), Ok(Default::default())))
-                }
+                Reference::Parameters(key) => drop(
+                    contents
+                        .parameters
+                        .insert(key.clone(), Ok(Default::default())),
+                ),
             }
         }
         contents
@@ -197,17 +261,30 @@ fn pod(pod: &Value) -> Option<MeshPod> {
     let namespace: Namespace = pod.text("/metadata/namespace").parse().ok()?;
     let labels = texts(pod, "labels");
     // The address of a finished pod can already belong to another one.
-    let has_own_address =
-        !pod.is_true("/spec/hostNetwork") && !matches!(pod.text("/status/phase"), "Succeeded" | "Failed");
-    let addresses = if has_own_address { pod.list("/status/podIPs") } else { &[] };
+    let has_own_address = !pod.is_true("/spec/hostNetwork")
+        && !matches!(pod.text("/status/phase"), "Succeeded" | "Failed");
+    let addresses = if has_own_address {
+        pod.list("/status/podIPs")
+    } else {
+        &[]
+    };
     Some(MeshPod {
         workload: WorkloadInfo::new(pod.name(), namespace.as_str(), &labels).into(),
         namespace,
-        service_account: pod.at("/spec/serviceAccountName").as_str().unwrap_or("default").to_owned(),
-        addresses: addresses.iter().filter_map(|address| address.text("/ip").parse().ok()).collect(),
+        service_account: pod
+            .at("/spec/serviceAccountName")
+            .as_str()
+            .unwrap_or("default")
+            .to_owned(),
+        addresses: addresses
+            .iter()
+            .filter_map(|address| address.text("/ip").parse().ok())
+            .collect(),
         inbound_ports: PortSet::all(),
         node: None,
-        gateway: labels.contains_key(GATEWAY_POD_LABEL).then(Default::default),
+        gateway: labels
+            .contains_key(GATEWAY_POD_LABEL)
+            .then(Default::default),
         network: None,
         labels: labels.into(),
     })

@@ -20,13 +20,17 @@ const RESTRICTIONS: [Reason; 6] = [
 
 /// `status` is the status page of the running agent, or null.
 pub(super) fn problems(state: &ClusterState, status: &Value) -> Vec<Problem> {
-    let findings = state.findings().into_iter().filter(|finding| RESTRICTIONS.contains(&finding.reason));
+    let findings = state
+        .findings()
+        .into_iter()
+        .filter(|finding| RESTRICTIONS.contains(&finding.reason));
     let mut problems = state.invalid.clone();
     problems.extend(findings.map(Problem::from));
     // Agents that report their version already have these limits. No agent reports them, because the resources are valid.
     if status.at("/version").is_null() {
-        let entries =
-            narrowed_service_entries(&state.objects, &state.settings).into_iter().map(Problem::from);
+        let entries = narrowed_service_entries(&state.objects, &state.settings)
+            .into_iter()
+            .map(Problem::from);
         let entries: Vec<_> = entries.filter(|entry| !problems.contains(entry)).collect();
         problems.extend(entries);
         problems.extend(narrowed_shared_policies(state));
@@ -36,14 +40,25 @@ pub(super) fn problems(state: &ClusterState, status: &Value) -> Vec<Problem> {
 
 /// Whether the running agent has the problem too. Its message can differ, and for an invalid resource it names no field.
 pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &Value) -> bool {
-    if state.rejected_routes.iter().any(|route| Some(route) == problem.object.as_ref()) {
+    if state
+        .rejected_routes
+        .iter()
+        .any(|route| Some(route) == problem.object.as_ref())
+    {
         return true;
     }
-    let object = problem.object.as_ref().map(ToString::to_string).unwrap_or_default();
+    let object = problem
+        .object
+        .as_ref()
+        .map(ToString::to_string)
+        .unwrap_or_default();
     status.list("/source/problems").iter().any(|reported| {
         reported.text("/object") == object
             && reported.text("/reason") == problem.reason.as_str()
-            && reported.at("/field").as_str().is_none_or(|field| Some(field) == problem.field.as_deref())
+            && reported
+                .at("/field")
+                .as_str()
+                .is_none_or(|field| Some(field) == problem.field.as_deref())
     })
 }
 
@@ -51,9 +66,17 @@ pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &Valu
 /// without a selector, and from a root namespace to all namespaces.
 fn narrowed_shared_policies(state: &ClusterState) -> Vec<Problem> {
     let mut problems = Vec::new();
-    for (id, exports) in state.view.exports.iter().filter(|(id, _)| state.objects.exports.contains_key(id)) {
-        let selector =
-            state.objects.services.get(id).and_then(|service| service.spec.as_ref()?.selector.as_ref());
+    for (id, exports) in state
+        .view
+        .exports
+        .iter()
+        .filter(|(id, _)| state.objects.exports.contains_key(id))
+    {
+        let selector = state
+            .objects
+            .services
+            .get(id)
+            .and_then(|service| service.spec.as_ref()?.selector.as_ref());
         let has_selector = selector.is_some_and(|selector| !selector.is_empty());
         if has_selector && !state.settings.root.contains(id.namespace.as_str()) {
             continue;

@@ -26,15 +26,21 @@ fn state(resources: &str, secrets: &[(&str, &str)], view: FederationView) -> Clu
     let documents = yaml::documents(format!("{CLUSTER}{resources}").as_bytes()).unwrap();
     let objects: Vec<Value> = documents.iter().map(Node::to_json).collect();
     let values = with_defaults(&json!({"ingress": {"enabled": true}}));
-    let settings = settings::from_values(&values, "isthmus-system").unwrap().unwrap();
-    let secrets =
-        secrets.iter().map(|&(namespace, name)| ObjectKey { namespace: namespace.into(), name: name.into() });
+    let settings = settings::from_values(&values, "isthmus-system")
+        .unwrap()
+        .unwrap();
+    let secrets = secrets.iter().map(|&(namespace, name)| ObjectKey {
+        namespace: namespace.into(),
+        name: name.into(),
+    });
     ClusterState::new(parse("east"), settings, &objects, secrets.collect(), view)
 }
 
 fn listed(state: &ClusterState) -> Vec<String> {
     let problems = rules::problems(state, &Value::Null).into_iter();
-    problems.map(|problem| format!("{} {}", problem.object.unwrap(), problem.reason.as_str())).collect()
+    problems
+        .map(|problem| format!("{} {}", problem.object.unwrap(), problem.reason.as_str()))
+        .collect()
 }
 
 #[test]
@@ -85,38 +91,61 @@ fn upgrade_lists_a_rule_whose_secret_is_only_in_the_namespace_of_the_gateway() {
             "{host: web, trafficPolicy: {tls: {mode: MUTUAL, credentialName: client}}}",
         ),
     ];
-    let with_secret_in =
-        |namespace| listed(&state(&resources.concat(), &[(namespace, "client")], FederationView::default()));
-    assert_eq!(with_secret_in("isthmus-system"), ["DestinationRule shop/web invalid_certificate"]);
+    let with_secret_in = |namespace| {
+        listed(&state(
+            &resources.concat(),
+            &[(namespace, "client")],
+            FederationView::default(),
+        ))
+    };
+    assert_eq!(
+        with_secret_in("isthmus-system"),
+        ["DestinationRule shop/web invalid_certificate"]
+    );
     assert_eq!(with_secret_in("shop"), [""; 0]);
 }
 
 #[test]
 fn upgrade_lists_a_shared_policy_of_a_service_without_a_selector() {
-    let policies = vec![SharedPolicy { name: "deny".into(), spec: "{}".into() }];
-    let export = Export { policies, ..testing::export("west", "shop/web") };
+    let policies = vec![SharedPolicy {
+        name: "deny".into(),
+        spec: "{}".into(),
+    }];
+    let export = Export {
+        policies,
+        ..testing::export("west", "shop/web")
+    };
     let mut view = FederationView::default();
-    Arc::make_mut(view.exports.get_or_insert_with(&parse("shop/web"), Arc::default))
-        .insert(parse("west"), export.into());
+    Arc::make_mut(
+        view.exports
+            .get_or_insert_with(&parse("shop/web"), Arc::default),
+    )
+    .insert(parse("west"), export.into());
     assert_eq!(listed(&state("", &[], view.clone())), [""; 0]);
 
     let export = "---\n{apiVersion: multicluster.x-k8s.io/v1beta1, kind: ServiceExport, metadata: {name: web, namespace: shop}}";
     let state = state(export, &[], view);
-    assert_eq!(listed(&state), ["AuthorizationPolicy shop/deny of west other_namespace"]);
+    assert_eq!(
+        listed(&state),
+        ["AuthorizationPolicy shop/deny of west other_namespace"]
+    );
     assert_eq!(rules::problems(&state, &json!({"version": "0.2.0"})), []);
 }
 
 #[test]
 fn upgrade_checks_no_resources_without_a_mesh() {
-    assert!(settings::from_values(&with_defaults(&Value::Null), "isthmus-system").unwrap().is_none());
+    assert!(
+        settings::from_values(&with_defaults(&Value::Null), "isthmus-system")
+            .unwrap()
+            .is_none()
+    );
 }
 
 #[test]
 fn upgrade_lists_a_rejected_route_only_if_it_is_at_a_gateway_of_isthmus() {
     let is_new = |controller: &str, accepted: &str| {
         let rule = json!({"matches": [{"path": {"type": "RegularExpression", "value": "/[a-z]{1,1024}"}}]});
-        let parent =
-            json!({"controllerName": controller, "conditions": [{"type": "Accepted", "status": accepted}]});
+        let parent = json!({"controllerName": controller, "conditions": [{"type": "Accepted", "status": accepted}]});
         let route = json!({
             "apiVersion": "gateway.networking.k8s.io/v1",
             "kind": "HTTPRoute",
@@ -131,16 +160,20 @@ fn upgrade_lists_a_rejected_route_only_if_it_is_at_a_gateway_of_isthmus() {
     };
     let own = agent_objects::GATEWAY_CONTROLLER;
     assert_eq!(
-        [is_new(own, "True"), is_new(own, "False"), is_new("other.example/a", "True")],
+        [
+            is_new(own, "True"),
+            is_new(own, "False"),
+            is_new("other.example/a", "True")
+        ],
         [Some(true), Some(false), None]
     );
 }
 
 #[test]
 fn upgrade_lists_what_no_longer_reaches_other_namespaces() {
-    let entry = "{hosts: [db.example], resolution: DNS, ports: [{name: http, number: 80, protocol: HTTP}]}";
-    let gateway =
-        "{selector: {app: edge}, servers: [{port: {name: http, number: 80, protocol: HTTP}, hosts: ['*']}]}";
+    let entry =
+        "{hosts: [db.example], resolution: DNS, ports: [{name: http, number: 80, protocol: HTTP}]}";
+    let gateway = "{selector: {app: edge}, servers: [{port: {name: http, number: 80, protocol: HTTP}, hosts: ['*']}]}";
     let tls = "{mode: MUTUAL, clientCertificate: /etc/cert.pem, privateKey: /etc/key.pem, caCertificates: /etc/ca.pem}";
     let others = "---
 {apiVersion: v1, kind: Pod, metadata: {name: edge, namespace: shop, labels: {app: edge, isthmus.dev/gateway: injected}}}
@@ -157,7 +190,11 @@ endpoints: [{addresses: [10.1.0.7]}]
     let resources = [
         istio("ServiceEntry", "team/db", entry),
         istio("Gateway", "team/edge", gateway),
-        istio("DestinationRule", "team/db", &format!("{{host: db.example, trafficPolicy: {{tls: {tls}}}}}")),
+        istio(
+            "DestinationRule",
+            "team/db",
+            &format!("{{host: db.example, trafficPolicy: {{tls: {tls}}}}}"),
+        ),
         others.to_owned(),
     ];
     let mut listed = listed(&state(&resources.concat(), &[], FederationView::default()));

@@ -8,8 +8,8 @@ use federation_model::testing::{instance, parse};
 use federation_model::token::KeyHash;
 use federation_model::{Batch, FailoverInputs, Rejection, UnixMillis};
 use federation_model::{
-    EndpointId, EndpointProfile, ExportPatch, Generation, Operator, Relationship, Revoked, SessionNumber,
-    StreamId, TokenHash, Traffic, VipRanges,
+    EndpointId, EndpointProfile, ExportPatch, Generation, Operator, Relationship, Revoked,
+    SessionNumber, StreamId, TokenHash, Traffic, VipRanges,
 };
 use openraft::EntryPayload;
 
@@ -35,13 +35,28 @@ macro_rules! samples {
 }
 
 fn commands() -> Vec<Command> {
-    let (east, domain, by) = (|| parse("east"), || parse("east.lab"), || Operator::from_certificate("admin"));
+    let (east, domain, by) = (
+        || parse("east"),
+        || parse("east.lab"),
+        || Operator::from_certificate("admin"),
+    );
     let (agent, session, hash) = (|| instance(1), SessionNumber(2), TokenHash([3; 32]));
     let [plain, full] = values::exports();
-    let patch = ExportPatch { export: full.clone(), removed: [EndpointId(u64::MAX)].into() };
-    let inputs = FailoverInputs { links: values::links(), policies: values::failover_policies() };
-    let relationship = |profile| Relationship { endpoint: parse("https://partner.example/bundle"), profile };
-    let spiffe = EndpointProfile::HttpsSpiffe { endpoint_id: parse("spiffe://partner.example/server") };
+    let patch = ExportPatch {
+        export: full.clone(),
+        removed: [EndpointId(u64::MAX)].into(),
+    };
+    let inputs = FailoverInputs {
+        links: values::links(),
+        policies: values::failover_policies(),
+    };
+    let relationship = |profile| Relationship {
+        endpoint: parse("https://partner.example/bundle"),
+        profile,
+    };
+    let spiffe = EndpointProfile::HttpsSpiffe {
+        endpoint_id: parse("spiffe://partner.example/server"),
+    };
     let identity = Revoked::Identity(parse("spiffe://east.lab/ns/demo/sa/web"));
     let mut commands = samples! { Command:
         Configure { vips: VipRanges { v4: parse("240.0.0.0/16"), v6: parse("fd00::/112") } },
@@ -96,25 +111,48 @@ fn commands() -> Vec<Command> {
         MemberRemoved(ServerId(3)),
         LeadershipTransferred(ServerId(4)),
     };
-    commands.extend(operations.into_iter().map(|operation| Command::RecordOperation { by: by(), operation }));
+    commands.extend(
+        operations
+            .into_iter()
+            .map(|operation| Command::RecordOperation {
+                by: by(),
+                operation,
+            }),
+    );
     commands
 }
 
 #[test]
 fn all_log_entries_keep_their_encoding() {
-    let members =
-        [(1, MemberRecord::initial(member(), None)), (2, MemberRecord::added(member(), Some(StoreId(5))))];
-    let membership = openraft::Membership::new(vec![[1].into(), [1, 2].into()], BTreeMap::from(members));
-    let batch = Batch { at: UnixMillis(9), commands: commands() };
-    let payloads =
-        [EntryPayload::Blank, EntryPayload::Membership(membership), EntryPayload::Normal(batch.into())];
+    let members = [
+        (1, MemberRecord::initial(member(), None)),
+        (2, MemberRecord::added(member(), Some(StoreId(5)))),
+    ];
+    let membership =
+        openraft::Membership::new(vec![[1].into(), [1, 2].into()], BTreeMap::from(members));
+    let batch = Batch {
+        at: UnixMillis(9),
+        commands: commands(),
+    };
+    let payloads = [
+        EntryPayload::Blank,
+        EntryPayload::Membership(membership),
+        EntryPayload::Normal(batch.into()),
+    ];
     let log_id = LogId::new(Vote::new(3, 1).leader_id, 8);
-    check("raft-entries.bin", &payloads.map(|payload| Entry { log_id, payload }));
+    check(
+        "raft-entries.bin",
+        &payloads.map(|payload| Entry { log_id, payload }),
+    );
 }
 
 #[test]
 fn all_outcomes_keep_their_encoding() {
-    let (east, domain, service) = (|| parse("east"), || parse("east.lab"), || parse("demo/echo"));
+    let (east, domain, service) = (
+        || parse("east"),
+        || parse("east.lab"),
+        || parse("demo/echo"),
+    );
     let gateway = parse("192.0.2.1:15443");
     let rejections = samples! { Rejection:
         UnknownCluster { cluster: east() },
@@ -144,7 +182,10 @@ fn all_outcomes_keep_their_encoding() {
     };
     let outcomes = rejections.into_iter().map(Err).chain([Ok(())]).collect();
     let refusals = samples! { ProposeRefusal: NotLeader, Busy, TooLarge, DiskFull };
-    let mut results: Vec<ProposeResult> = vec![Ok(Committed { revision: Revision(8), outcomes })];
+    let mut results: Vec<ProposeResult> = vec![Ok(Committed {
+        revision: Revision(8),
+        outcomes,
+    })];
     results.extend(refusals.into_iter().map(Err));
     let origins = samples! { Origin: Cluster(parse("east")), Others };
     check("raft-outcomes.bin", &(origins, results));
@@ -181,7 +222,13 @@ fn all_membership_changes_keep_their_encoding() {
         Stopped,
     };
     let refusals = samples! { MembershipRefusal: NotLeader, Refused(MembershipError::Stopped) };
-    let change = MembershipResult::Ok(MembershipChange { changed: true, leader: id });
+    let change = MembershipResult::Ok(MembershipChange {
+        changed: true,
+        leader: id,
+    });
     let take_overs = samples! { TakeOverResponse: Started, Outdated };
-    check("raft-membership.bin", &(requests, change, refusals, errors, take_overs));
+    check(
+        "raft-membership.bin",
+        &(requests, change, refusals, errors, take_overs),
+    );
 }

@@ -25,7 +25,13 @@ pub(super) struct HostRow {
 pub(super) fn hosts(snapshot: &DashboardSnapshot, cluster: &Cluster) -> Vec<HostRow> {
     let inputs = snapshot.inputs(&cluster.id);
     let (clusters, now) = (&snapshot.clusters, snapshot.now);
-    let caller = Caller { cluster: &cluster.id, clusters, inputs: &inputs, loads: &NO_LOADS, now };
+    let caller = Caller {
+        cluster: &cluster.id,
+        clusters,
+        inputs: &inputs,
+        loads: &NO_LOADS,
+        now,
+    };
     let row = |host: &GlobalHost| {
         let targets = caller.rank_host(host, snapshot.raft.leadership.leader.is_some());
         let own = targets.iter().find(|target| target.cluster == cluster.id)?;
@@ -34,12 +40,25 @@ pub(super) fn hosts(snapshot: &DashboardSnapshot, cluster: &Cluster) -> Vec<Host
         Some(HostRow {
             host: host.clone(),
             state: own.state.as_str(),
-            addresses: own.ingress.addresses.iter().map(ToString::to_string).chain(alias).collect(),
+            addresses: own
+                .ingress
+                .addresses
+                .iter()
+                .map(ToString::to_string)
+                .chain(alias)
+                .collect(),
             grant: own.grant,
-            answers: answers.map(|target| (target.cluster.clone(), target.share)).collect(),
+            answers: answers
+                .map(|target| (target.cluster.clone(), target.share))
+                .collect(),
         })
     };
-    let hosts = BTreeSet::from_iter(cluster.ingress_hosts.keys().chain(cluster.host_grants.keys()));
+    let hosts = BTreeSet::from_iter(
+        cluster
+            .ingress_hosts
+            .keys()
+            .chain(cluster.host_grants.keys()),
+    );
     hosts.into_iter().filter_map(row).collect()
 }
 
@@ -54,13 +73,22 @@ mod tests {
     #[test]
     fn hosts_have_a_state_and_the_answers_of_the_cluster() {
         let mut clusterset = TestState::new(&["east", "west"]);
-        clusterset.publish_host("east", "www.example.com").publish_host("west", "www.example.com");
-        clusterset.publish_host("east", "new.example.com").grant_host("old.example.com", &["east"]);
-        clusterset.grant_host("www.example.com", &["east", "west"]).drain("east", 0);
+        clusterset
+            .publish_host("east", "www.example.com")
+            .publish_host("west", "www.example.com");
+        clusterset
+            .publish_host("east", "new.example.com")
+            .grant_host("old.example.com", &["east"]);
+        clusterset
+            .grant_host("www.example.com", &["east", "west"])
+            .drain("east", 0);
         let snapshot = clusterset.snapshot();
         let rows = hosts(&snapshot, snapshot.state.cluster(&parse("east")).unwrap());
         assert_eq!(
-            Vec::from_iter(rows.iter().map(|row| json!([row.host, row.state, row.answers]))),
+            Vec::from_iter(
+                rows.iter()
+                    .map(|row| json!([row.host, row.state, row.answers]))
+            ),
             [
                 json!(["new.example.com", "not granted", []]),
                 json!(["old.example.com", "no address", []]),

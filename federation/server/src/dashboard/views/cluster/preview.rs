@@ -39,13 +39,22 @@ pub(super) fn preview(
 ) -> Option<Vec<DrainRow>> {
     let mut before = snapshot.measured_routing().clone();
     let drains = snapshot.state.all_drains();
-    before.complete_drains(drains.filter(|(id, scope, _)| *id != cluster || **scope != DrainScope::Cluster));
-    let after = before.after(&Event::Drained(cluster.clone(), DrainScope::Cluster).into()).ok()?;
+    before.complete_drains(
+        drains.filter(|(id, scope, _)| *id != cluster || **scope != DrainScope::Cluster),
+    );
+    let after = before
+        .after(&Event::Drained(cluster.clone(), DrainScope::Cluster).into())
+        .ok()?;
     let services = own.iter().map(|export| &export.service).collect();
-    let simulated = BTreeSet::from_iter(select_busiest(&after, services, MAX_PAIRS, |_| SIMULATIONS));
+    let simulated =
+        BTreeSet::from_iter(select_busiest(&after, services, MAX_PAIRS, |_| SIMULATIONS));
 
-    let exporters =
-        |service: &&ServiceId| Some(((*service).clone(), before.view.exports.get(*service)?.clone()));
+    let exporters = |service: &&ServiceId| {
+        Some((
+            (*service).clone(),
+            before.view.exports.get(*service)?.clone(),
+        ))
+    };
     before.view.exports = simulated.iter().filter_map(exporters).collect();
     let mut stranded: BTreeMap<ServiceId, Vec<ClusterId>> = BTreeMap::new();
     for Stranded { service, client } in before.stranded_by(cluster, &DrainScope::Cluster) {
@@ -54,9 +63,14 @@ pub(super) fn preview(
 
     let row = |export: &&Export| {
         let (service, simulated) = (&export.service, simulated.contains(&export.service));
-        let has_load =
-            simulated && export.kind != ExportKind::Headless && total_demand(&after, service) > Rate::ZERO;
-        let own_load = if has_load { after.client_loads(service).remove(cluster) } else { None };
+        let has_load = simulated
+            && export.kind != ExportKind::Headless
+            && total_demand(&after, service) > Rate::ZERO;
+        let own_load = if has_load {
+            after.client_loads(service).remove(cluster)
+        } else {
+            None
+        };
         let loads = ClientLoads::from_iter(own_load.map(|load| (service.clone(), load)));
         DrainRow {
             service: service.to_string(),
@@ -68,7 +82,11 @@ pub(super) fn preview(
     };
     let mut rows: Vec<DrainRow> = own.iter().map(row).collect();
     rows.sort_by_key(|row| {
-        (row.stranded.is_empty(), !row.to.is_empty(), row.load.as_ref().is_none_or(|it| it.fits))
+        (
+            row.stranded.is_empty(),
+            !row.to.is_empty(),
+            row.load.as_ref().is_none_or(|it| it.fits),
+        )
     });
     rows.truncate(MAX_ROWS);
     Some(rows)
@@ -81,11 +99,15 @@ fn rank_other_exporters(
     loads: &ClientLoads,
 ) -> Vec<(ClusterId, u32)> {
     let all: Vec<&Export> = exports(routing, service).collect();
-    let port = Import::merge(all.iter().copied()).and_then(|import| import.ports.into_iter().next());
+    let port =
+        Import::merge(all.iter().copied()).and_then(|import| import.ports.into_iter().next());
     let ranking = port.and_then(|port| rank(routing.caller(client, loads), &all, &port.port));
     let takes_over = |target: &RankedExporter| target.share > 0 && target.cluster != *client;
     let targets = ranking.into_iter().flat_map(|ranking| ranking.exporters);
-    targets.filter(takes_over).map(|target| (target.cluster, target.share)).collect()
+    targets
+        .filter(takes_over)
+        .map(|target| (target.cluster, target.share))
+        .collect()
 }
 
 #[cfg(test)]
@@ -99,14 +121,22 @@ mod tests {
     #[test]
     fn preview_of_a_drain_lists_unavailable_services_first() {
         let mut clusterset = TestState::new(&["east", "south", "west"]);
-        clusterset.export("west", "demo/a", 1, 1).export("east", "demo/a", 1, 1);
+        clusterset
+            .export("west", "demo/a", 1, 1)
+            .export("east", "demo/a", 1, 1);
         clusterset.export("west", "demo/b", 1, 1);
         // South may use only the export of west.
-        clusterset.export("west", "demo/c", 1, 1).export_for("east", "demo/c", &["east", "west"]);
+        clusterset
+            .export("west", "demo/c", 1, 1)
+            .export_for("east", "demo/c", &["east", "west"]);
         let snapshot = clusterset.snapshot();
         let page = cluster(&snapshot, &parse("west"), true).unwrap();
         assert_eq!(
-            Vec::from_iter(page.drain.iter().flatten().map(|row| json!([row.service, row.to, row.stranded]))),
+            Vec::from_iter(page.drain.iter().flatten().map(|row| json!([
+                row.service,
+                row.to,
+                row.stranded
+            ]))),
             [
                 json!(["demo/b", [], ["east", "south", "west"]]),
                 json!(["demo/c", [["east", 1000]], ["south"]]),

@@ -36,7 +36,13 @@ pub(super) fn history(snapshot: &DashboardSnapshot, id: &ServiceId) -> Vec<CallH
             .iter()
             .map(|point| {
                 let at = u64::from(point.minute) * 60_000;
-                (at, point.calls_per_minute, point.failed, point.kilobytes, point.latencies)
+                (
+                    at,
+                    point.calls_per_minute,
+                    point.failed,
+                    point.kilobytes,
+                    point.latencies,
+                )
             })
             .collect(),
     };
@@ -45,7 +51,11 @@ pub(super) fn history(snapshot: &DashboardSnapshot, id: &ServiceId) -> Vec<CallH
 
 pub(super) fn changes(snapshot: &DashboardSnapshot, id: &ServiceId) -> Vec<ServiceChange> {
     let name = id.to_string();
-    let records = snapshot.state.audit().before(u64::MAX).filter(|record| record.change.subject() == name);
+    let records = snapshot
+        .state
+        .audit()
+        .before(u64::MAX)
+        .filter(|record| record.change.subject() == name);
     let change = |record: &Record| ServiceChange {
         at: record.at.0,
         actor: record.actor.name(),

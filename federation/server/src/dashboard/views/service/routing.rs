@@ -41,8 +41,15 @@ pub(super) struct ExporterShare {
 impl ClientRouting {
     /// Merges a client cluster with the same routing, whatever its latency. Returns whether it was merged.
     pub(super) fn merge(&mut self, other: &mut Self) -> bool {
-        let key =
-            |it: &ExporterShare| (it.cluster.clone(), it.share, it.preferred_share, it.tier, it.why.clone());
+        let key = |it: &ExporterShare| {
+            (
+                it.cluster.clone(),
+                it.share,
+                it.preferred_share,
+                it.tier,
+                it.why.clone(),
+            )
+        };
         let same = self.places.iter().map(key).eq(other.places.iter().map(key));
         if !same || self.policy != other.policy {
             return false;
@@ -50,7 +57,9 @@ impl ClientRouting {
         self.from.append(&mut other.from);
         for (target, other) in self.places.iter_mut().zip(&other.places) {
             target.far = match (target.far, other.far) {
-                (Some([near, far]), Some([nearer, further])) => Some([near.min(nearer), far.max(further)]),
+                (Some([near, far]), Some([nearer, further])) => {
+                    Some([near.min(nearer), far.max(further)])
+                }
                 (one, other) => one.or(other),
             };
         }
@@ -71,14 +80,21 @@ pub(in crate::dashboard::views) fn client_loads(
     snapshot: &DashboardSnapshot,
     exports: &[&Export],
 ) -> BTreeMap<ClusterId, ClientLoads> {
-    let Some(Export { service, .. }) = exports.first() else { return BTreeMap::new() };
+    let Some(Export { service, .. }) = exports.first() else {
+        return BTreeMap::new();
+    };
     if !declares_capacity(exports.iter().copied())
         || total_demand(snapshot.measured_routing(), service) == Rate::ZERO
     {
         return BTreeMap::new();
     }
-    let loads = snapshot.measured_routing().client_loads(service).into_iter();
-    loads.map(|(client, load)| (client, ClientLoads::from([(service.clone(), load)]))).collect()
+    let loads = snapshot
+        .measured_routing()
+        .client_loads(service)
+        .into_iter();
+    loads
+        .map(|(client, load)| (client, ClientLoads::from([(service.clone(), load)])))
+        .collect()
 }
 
 /// Ranks `exports` for one client cluster; `None` if it may not use the service, or if they do not serve the port.
@@ -87,10 +103,16 @@ pub(in crate::dashboard::views) fn rank(
     exports: &[&Export],
     port: &ServicePort,
 ) -> Option<Ranking> {
-    let visible = || exports.iter().copied().filter(|export| export.visible_to(caller.cluster));
+    let visible = || {
+        exports
+            .iter()
+            .copied()
+            .filter(|export| export.visible_to(caller.cluster))
+    };
     let import = Import::merge(visible())?;
-    let same =
-        |offered: &&ImportPort| (offered.port.port, offered.port.protocol) == (port.port, port.protocol);
+    let same = |offered: &&ImportPort| {
+        (offered.port.port, offered.port.protocol) == (port.port, port.protocol)
+    };
     let served = import.ports.iter().find(same)?;
     Some(caller.rank_port(&import.service, visible(), served))
 }
@@ -103,7 +125,17 @@ fn rank_now(
     port: &ServicePort,
 ) -> Option<Ranking> {
     let (clusters, inputs) = (&snapshot.clusters, &snapshot.inputs(client));
-    rank(Caller { cluster: client, clusters, inputs, loads, now: snapshot.now }, exports, port)
+    rank(
+        Caller {
+            cluster: client,
+            clusters,
+            inputs,
+            loads,
+            now: snapshot.now,
+        },
+        exports,
+        port,
+    )
 }
 
 /// The planned routing of `client`. The caller adds the cluster's name.
@@ -115,7 +147,9 @@ pub(super) fn routing(
     port: &ServicePort,
 ) -> ClientRouting {
     let ranking = rank_now(snapshot, &client.id, loads, exports, port);
-    let Some((ranking, export)) = ranking.zip(exports.first()) else { return ClientRouting::default() };
+    let Some((ranking, export)) = ranking.zip(exports.first()) else {
+        return ClientRouting::default();
+    };
     let target = |target: RankedExporter| {
         let traffic = snapshot
             .clusters
@@ -145,8 +179,11 @@ pub(super) fn failures(
     port: &ServicePort,
 ) -> Vec<FailureRouting> {
     let without = |failed: &&Export| {
-        let rest: Vec<&Export> =
-            exports.iter().copied().filter(|export| export.cluster != failed.cluster).collect();
+        let rest: Vec<&Export> = exports
+            .iter()
+            .copied()
+            .filter(|export| export.cluster != failed.cluster)
+            .collect();
         let mut to: BTreeMap<String, u32> = BTreeMap::new();
         for client in snapshot.state.clusters() {
             if !exports.iter().any(|export| export.visible_to(&client.id)) {
@@ -154,10 +191,19 @@ pub(super) fn failures(
             }
             let ranking = rank_now(snapshot, &client.id, &NO_LOADS, &rest, port);
             let targets = ranking.into_iter().flat_map(|ranking| ranking.exporters);
-            let most = targets.filter(|target| target.share > 0).max_by_key(|target| target.share);
-            *to.entry(most.map(|target| target.cluster.to_string()).unwrap_or_default()).or_default() += 1;
+            let most = targets
+                .filter(|target| target.share > 0)
+                .max_by_key(|target| target.share);
+            *to.entry(
+                most.map(|target| target.cluster.to_string())
+                    .unwrap_or_default(),
+            )
+            .or_default() += 1;
         }
-        FailureRouting { without: failed.cluster.to_string(), to }
+        FailureRouting {
+            without: failed.cluster.to_string(),
+            to,
+        }
     };
     exports.iter().take(MAX_FAILURES).map(without).collect()
 }

@@ -16,7 +16,11 @@ pub(super) struct ClientRules {
 }
 
 /// The rules for `port`. Client clusters with the same ones share an entry.
-pub(super) fn rules(snapshot: &DashboardSnapshot, id: &ServiceId, port: NonZeroU16) -> Vec<ClientRules> {
+pub(super) fn rules(
+    snapshot: &DashboardSnapshot,
+    id: &ServiceId,
+    port: NonZeroU16,
+) -> Vec<ClientRules> {
     let key = (id.clone(), port);
     by_cluster(snapshot, |measured| measured.rules.get(&key))
 }
@@ -33,11 +37,16 @@ fn by_cluster(
     let mut all: Vec<ClientRules> = Vec::new();
     for client in snapshot.state.clusters() {
         let measured = snapshot.live.of(&client.id);
-        let Some(rules) = measured.as_deref().and_then(&rules) else { continue };
+        let Some(rules) = measured.as_deref().and_then(&rules) else {
+            continue;
+        };
         let from = client.id.to_string();
         match all.iter_mut().find(|existing| existing.rules == *rules) {
             Some(existing) => existing.from.push(from),
-            None => all.push(ClientRules { from: vec![from], rules: rules.clone() }),
+            None => all.push(ClientRules {
+                from: vec![from],
+                rules: rules.clone(),
+            }),
         }
     }
     all
@@ -54,15 +63,35 @@ mod tests {
     fn clusters_with_the_same_rules_are_merged() {
         let snapshot = TestState::new(&["east", "north", "south", "west"]).snapshot();
         let (id, port): (ServiceId, _) = ("demo/a".parse().unwrap(), NonZeroU16::MIN);
-        for (cluster, action) in [("east", "subset v1"), ("south", "subset v2"), ("west", "subset v1")] {
-            let rule = RouteRule { action: action.to_owned(), ..RouteRule::default() };
+        for (cluster, action) in [
+            ("east", "subset v1"),
+            ("south", "subset v2"),
+            ("west", "subset v1"),
+        ] {
+            let rule = RouteRule {
+                action: action.to_owned(),
+                ..RouteRule::default()
+            };
             let rules = [((id.clone(), port), vec![rule])].into();
-            let measurements = Measurements { rules, ..Measurements::default() };
-            snapshot.live.record(&cluster.parse().unwrap(), measurements, UnixMillis(1));
+            let measurements = Measurements {
+                rules,
+                ..Measurements::default()
+            };
+            snapshot
+                .live
+                .record(&cluster.parse().unwrap(), measurements, UnixMillis(1));
         }
         let found = rules(&snapshot, &id, port);
-        let found: Vec<_> =
-            found.iter().map(|rules| (rules.from.join(" "), &*rules.rules[0].action)).collect();
-        assert_eq!(found, [("east west".to_owned(), "subset v1"), ("south".to_owned(), "subset v2")]);
+        let found: Vec<_> = found
+            .iter()
+            .map(|rules| (rules.from.join(" "), &*rules.rules[0].action))
+            .collect();
+        assert_eq!(
+            found,
+            [
+                ("east west".to_owned(), "subset v1"),
+                ("south".to_owned(), "subset v2")
+            ]
+        );
     }
 }

@@ -61,9 +61,8 @@ impl EntryKind {
     fn of_problem(code: &str) -> Self {
         match code {
             "no_leader" | "no_quorum" | "no_spare" => Self::Quorum,
-            "server_silent" | "server_stalled" | "server_behind" | "disk_full" | "mixed_versions" => {
-                Self::Server
-            }
+            "server_silent" | "server_stalled" | "server_behind" | "disk_full"
+            | "mixed_versions" => Self::Server,
             "cluster_expired"
             | "agent_disconnected"
             | "agent_refused"
@@ -89,7 +88,10 @@ impl EntryKind {
 impl std::str::FromStr for EntryKind {
     type Err = ();
     fn from_str(text: &str) -> Result<Self, ()> {
-        Self::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or(())
+        Self::ALL
+            .into_iter()
+            .find(|kind| kind.as_str() == text)
+            .ok_or(())
     }
 }
 
@@ -97,7 +99,11 @@ impl From<&Incident> for Entry {
     fn from(incident: &Incident) -> Self {
         Self {
             kind: EntryKind::of_problem(&incident.problem),
-            severity: if incident.critical { "critical" } else { "warning" },
+            severity: if incident.critical {
+                "critical"
+            } else {
+                "warning"
+            },
             text: incident.text.clone(),
             from: incident.from,
             to: incident.to,
@@ -112,6 +118,12 @@ impl From<&Event> for Entry {
             EventKind::Problem | EventKind::Recovery => (EntryKind::Cluster, "info"),
             EventKind::Abort => (EntryKind::Cluster, "warning"),
         };
-        Self { kind, severity, text: event.text.clone(), from: event.at, to: Some(event.at) }
+        Self {
+            kind,
+            severity,
+            text: event.text.clone(),
+            from: event.at,
+            to: Some(event.at),
+        }
     }
 }

@@ -64,17 +64,29 @@ impl TimelineBuilder {
         // Periods that started before the oldest audit record are taken from the catalog.
         for cluster in state.clusters() {
             if let Lease::Expired { at } = cluster.lease {
-                builder.open_spans.entry((cluster.id.clone(), SpanKind::Disconnected)).or_insert(at.0);
+                builder
+                    .open_spans
+                    .entry((cluster.id.clone(), SpanKind::Disconnected))
+                    .or_insert(at.0);
             }
             if let Some(drain) = state.drains().get(&cluster.id) {
-                builder.open_spans.entry((cluster.id.clone(), SpanKind::Drained)).or_insert(drain.at.0);
+                builder
+                    .open_spans
+                    .entry((cluster.id.clone(), SpanKind::Drained))
+                    .or_insert(drain.at.0);
             } else {
                 // The drain has expired, and no record says when.
-                builder.open_spans.remove(&(cluster.id.clone(), SpanKind::Drained));
+                builder
+                    .open_spans
+                    .remove(&(cluster.id.clone(), SpanKind::Drained));
             }
         }
         for ((cluster, kind), from) in std::mem::take(&mut builder.open_spans) {
-            builder.spans.entry(cluster).or_default().push(Span { kind, from, to: None });
+            builder.spans.entry(cluster).or_default().push(Span {
+                kind,
+                from,
+                to: None,
+            });
         }
         builder
     }
@@ -87,30 +99,61 @@ impl TimelineBuilder {
                 (
                     EventKind::Problem,
                     Some(cluster),
-                    format!("{cluster} disconnected: no heartbeat; its exports are used as last resort"),
+                    format!(
+                        "{cluster} disconnected: no heartbeat; its exports are used as last resort"
+                    ),
                 )
             }
             (Change::ClusterRegistered, Actor::Agent(cluster)) => {
-                let Some(from) = self.end_span(cluster, SpanKind::Disconnected, record.at) else { return };
+                let Some(from) = self.end_span(cluster, SpanKind::Disconnected, record.at) else {
+                    return;
+                };
                 let duration = reported_status::format_age(record.at.0.saturating_sub(from));
-                (EventKind::Recovery, Some(cluster), format!("{cluster} reconnected after {duration}"))
+                (
+                    EventKind::Recovery,
+                    Some(cluster),
+                    format!("{cluster} reconnected after {duration}"),
+                )
             }
-            (Change::DrainRequested { cluster, to: Traffic::ALL }, _) => {
+            (
+                Change::DrainRequested {
+                    cluster,
+                    to: Traffic::ALL,
+                },
+                _,
+            ) => {
                 self.end_span(cluster, SpanKind::Drained, record.at);
-                (EventKind::Operation, Some(cluster), format!("{} undrained {cluster}", by()))
+                (
+                    EventKind::Operation,
+                    Some(cluster),
+                    format!("{} undrained {cluster}", by()),
+                )
             }
             (Change::DrainRequested { cluster, to }, _) => {
                 self.start_span(cluster, SpanKind::Drained, record.at);
-                (EventKind::Operation, Some(cluster), format!("{} drained {cluster} to {to}", by()))
+                (
+                    EventKind::Operation,
+                    Some(cluster),
+                    format!("{} drained {cluster} to {to}", by()),
+                )
             }
-            (Change::PartialDrainRequested { cluster, scope, to: Traffic::ALL }, _) => (
+            (
+                Change::PartialDrainRequested {
+                    cluster,
+                    scope,
+                    to: Traffic::ALL,
+                },
+                _,
+            ) => (
                 EventKind::Operation,
                 Some(cluster),
                 format!("{} undrained {}", by(), scope.describe(cluster)),
             ),
-            (change @ Change::PartialDrainRequested { cluster, .. }, _) => {
-                (EventKind::Operation, Some(cluster), format!("{} drained {}", by(), change.subject()))
-            }
+            (change @ Change::PartialDrainRequested { cluster, .. }, _) => (
+                EventKind::Operation,
+                Some(cluster),
+                format!("{} drained {}", by(), change.subject()),
+            ),
             (change @ Change::DrainAborted { cluster, scope, .. }, _) => {
                 if *scope == DrainScope::Cluster {
                     self.end_span(cluster, SpanKind::Drained, record.at);
@@ -122,10 +165,25 @@ impl TimelineBuilder {
                 )
             }
             (change @ Change::HostGranted { clusters, .. }, _) => {
-                let action = if clusters.is_empty() { "revoked the grants of" } else { "granted" };
-                (EventKind::Operation, None, format!("{} {action} {}", by(), change.subject()))
+                let action = if clusters.is_empty() {
+                    "revoked the grants of"
+                } else {
+                    "granted"
+                };
+                (
+                    EventKind::Operation,
+                    None,
+                    format!("{} {action} {}", by(), change.subject()),
+                )
             }
-            (Change::GatewayDrainRequested { cluster, gateway, to }, _) => (
+            (
+                Change::GatewayDrainRequested {
+                    cluster,
+                    gateway,
+                    to,
+                },
+                _,
+            ) => (
                 EventKind::Operation,
                 Some(cluster),
                 format!("{} drained gateway {gateway} of {cluster} to {to}", by()),
@@ -133,26 +191,43 @@ impl TimelineBuilder {
             (Change::ClusterRemoved { cluster }, _) => {
                 self.end_span(cluster, SpanKind::Disconnected, record.at);
                 self.end_span(cluster, SpanKind::Drained, record.at);
-                (EventKind::Operation, Some(cluster), format!("{} removed {cluster}", by()))
+                (
+                    EventKind::Operation,
+                    Some(cluster),
+                    format!("{} removed {cluster}", by()),
+                )
             }
             (Change::ServerOperation(operation), _) => {
-                let Some(what) = describe_operation(operation) else { return };
+                let Some(what) = describe_operation(operation) else {
+                    return;
+                };
                 (EventKind::Operation, None, format!("{} {what}", by()))
             }
             _ => return,
         };
         let cluster = cluster.map(ToString::to_string);
-        self.events.push(Event { at: record.at.0, mark, cluster, text });
+        self.events.push(Event {
+            at: record.at.0,
+            mark,
+            cluster,
+            text,
+        });
     }
 
     fn start_span(&mut self, cluster: &ClusterId, kind: SpanKind, at: UnixMillis) {
-        self.open_spans.entry((cluster.clone(), kind)).or_insert(at.0);
+        self.open_spans
+            .entry((cluster.clone(), kind))
+            .or_insert(at.0);
     }
 
     /// Ends a period and returns its start, if there is one.
     fn end_span(&mut self, cluster: &ClusterId, kind: SpanKind, at: UnixMillis) -> Option<u64> {
         let from = self.open_spans.remove(&(cluster.clone(), kind))?;
-        self.spans.entry(cluster.clone()).or_default().push(Span { kind, from, to: Some(at.0) });
+        self.spans.entry(cluster.clone()).or_default().push(Span {
+            kind,
+            from,
+            to: Some(at.0),
+        });
         Some(from)
     }
 }
@@ -160,7 +235,9 @@ impl TimelineBuilder {
 fn describe_operation(operation: &Operation) -> Option<String> {
     match operation {
         Operation::BackupSaved => None,
-        Operation::Restored { taken_at } => Some(format!("restored the catalog of revision {taken_at}")),
+        Operation::Restored { taken_at } => {
+            Some(format!("restored the catalog of revision {taken_at}"))
+        }
         Operation::MemberAdded(server) => Some(format!("added server {server}")),
         Operation::MemberPromoted(server) => Some(format!("promoted server {server} to voter")),
         Operation::MemberRemoved(server) => Some(format!("removed server {server}")),

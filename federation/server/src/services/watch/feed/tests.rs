@@ -3,8 +3,8 @@ use std::collections::BTreeSet;
 use federation_model::command::Registration;
 use federation_model::testing;
 use federation_model::{
-    Batch, Command, EndpointId, Export, ExportScope, FederationView, Generation, InstanceId, ServiceId,
-    SessionNumber, UnixMillis,
+    Batch, Command, EndpointId, Export, ExportScope, FederationView, Generation, InstanceId,
+    ServiceId, SessionNumber, UnixMillis,
 };
 use proptest::prelude::*;
 
@@ -37,7 +37,12 @@ struct Catalog {
 impl Catalog {
     fn new(clusters: usize) -> Self {
         let (state, changes) = (State::default(), ChangeLog::new(CAPACITY, Revision(0)));
-        let mut catalog = Self { state, changes, snapshots: SharedSnapshots::default(), generation: 0 };
+        let mut catalog = Self {
+            state,
+            changes,
+            snapshots: SharedSnapshots::default(),
+            generation: 0,
+        };
         for number in 0..clusters {
             let id = cluster(number);
             catalog.apply(Command::RegisterCluster(Registration {
@@ -50,7 +55,10 @@ impl Catalog {
 
     fn apply(&mut self, command: Command) {
         let revision = Revision(self.state.revision().0 + 1);
-        let batch = Batch { at: UnixMillis(1), commands: vec![command] };
+        let batch = Batch {
+            at: UnixMillis(1),
+            commands: vec![command],
+        };
         let applied = self.state.apply(revision, &batch);
         assert_eq!(applied.outcomes, [Ok(())]);
         self.changes.record(revision, batch.at, applied);
@@ -59,8 +67,12 @@ impl Catalog {
     fn put(&mut self, exporter: usize, number: usize, scope: ExportScope) {
         self.generation += 1;
         // Each version adds one endpoint and removes another. Some have no list.
-        let endpoints =
-            (0..3).map(|age| (EndpointId((self.generation + age) % 5), testing::listed_endpoint(&[])));
+        let endpoints = (0..3).map(|age| {
+            (
+                EndpointId((self.generation + age) % 5),
+                testing::listed_endpoint(&[]),
+            )
+        });
         let export = Export {
             service: service(number),
             generation: Generation(self.generation),
@@ -92,9 +104,15 @@ impl Catalog {
 
     /// The view that a cluster must have.
     fn expected_view(&self, cluster_number: usize) -> FederationView {
-        let mut view = FederationView { revision: self.state.revision(), ..FederationView::default() };
+        let mut view = FederationView {
+            revision: self.state.revision(),
+            ..FederationView::default()
+        };
         view.incarnation = self.state.incarnation();
-        self.state.snapshot_for(&cluster(cluster_number)).into_iter().for_each(|item| view.upsert(item));
+        self.state
+            .snapshot_for(&cluster(cluster_number))
+            .into_iter()
+            .for_each(|item| view.upsert(item));
         view
     }
 }
@@ -124,11 +142,17 @@ impl Watcher {
 
     /// Reads the next events into `pending`. Returns whether the watcher has caught up.
     fn read(&mut self, catalog: &Catalog) -> bool {
-        let Catalog { state, changes, snapshots, .. } = catalog;
+        let Catalog {
+            state,
+            changes,
+            snapshots,
+            ..
+        } = catalog;
         if self.feed.next_snapshot_page(snapshots, &mut self.pending) {
             return false;
         }
-        self.feed.next_changes(state, changes, snapshots, &mut self.pending)
+        self.feed
+            .next_changes(state, changes, snapshots, &mut self.pending)
             == Next::CaughtUp(state.revision())
     }
 
@@ -144,7 +168,9 @@ impl Watcher {
                     self.received_keys.insert(item.key());
                     self.view.upsert(item);
                 }
-                Event::Patch(patch) => assert!(self.view.patch(&patch) && self.number != OLD_WATCHER),
+                Event::Patch(patch) => {
+                    assert!(self.view.patch(&patch) && self.number != OLD_WATCHER)
+                }
                 Event::Remove(key) => {
                     self.view.remove(&key);
                     self.received_keys.insert(key);
@@ -178,7 +204,8 @@ enum Step {
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let scope = prop_oneof![
         Just(ExportScope::All),
-        proptest::collection::btree_set((0..3usize).prop_map(cluster), 0..3).prop_map(ExportScope::Clusters),
+        proptest::collection::btree_set((0..3usize).prop_map(cluster), 0..3)
+            .prop_map(ExportScope::Clusters),
     ];
     let step = prop_oneof![
         6 => (0..3usize, 0..5usize, scope).prop_map(|(exporter, service, scope)| Step::Put(exporter, service, scope)),
@@ -247,7 +274,10 @@ fn slow_watcher_receives_repeated_changes_as_one() {
     assert!(watcher.read(&catalog));
     assert_eq!(watcher.pending.len(), 2, "{:?}", watcher.pending);
     watcher.catch_up(&catalog);
-    assert_eq!((watcher.snapshots, watcher.view), (1, catalog.expected_view(1)));
+    assert_eq!(
+        (watcher.snapshots, watcher.view),
+        (1, catalog.expected_view(1))
+    );
 }
 
 #[test]
@@ -258,9 +288,18 @@ fn watcher_receives_only_the_changed_endpoints() {
     watcher.catch_up(&catalog);
     catalog.put(0, 1, ExportScope::All);
     watcher.read(&catalog);
-    let Some(Event::Patch(patch)) = watcher.pending.front() else { panic!("{:?}", watcher.pending) };
-    let listed = patch.export.endpoint_list.iter().flat_map(|list| list.endpoints().keys());
-    assert_eq!((listed.collect(), &patch.removed), (vec![&EndpointId(4)], &[EndpointId(1)].into()));
+    let Some(Event::Patch(patch)) = watcher.pending.front() else {
+        panic!("{:?}", watcher.pending)
+    };
+    let listed = patch
+        .export
+        .endpoint_list
+        .iter()
+        .flat_map(|list| list.endpoints().keys());
+    assert_eq!(
+        (listed.collect(), &patch.removed),
+        (vec![&EndpointId(4)], &[EndpointId(1)].into())
+    );
 }
 
 #[test]
@@ -272,7 +311,10 @@ fn watcher_behind_the_change_list_gets_a_new_snapshot() {
         catalog.put(0, number, ExportScope::All);
     }
     watcher.catch_up(&catalog);
-    assert_eq!((watcher.snapshots, watcher.view), (2, catalog.expected_view(1)));
+    assert_eq!(
+        (watcher.snapshots, watcher.view),
+        (2, catalog.expected_view(1))
+    );
 }
 
 /// 250 watchers stop in the middle of a snapshot while the whole catalog changes repeatedly.
@@ -296,7 +338,11 @@ fn slow_watchers_share_two_snapshots() {
         }
     }
     assert!(catalog.snapshots.count() <= SharedSnapshots::MAX);
-    assert!(watchers.iter().all(|watcher| watcher.pending.len() <= PAGE + 2));
+    assert!(
+        watchers
+            .iter()
+            .all(|watcher| watcher.pending.len() <= PAGE + 2)
+    );
     for watcher in &mut watchers {
         watcher.apply();
         watcher.catch_up(&catalog);

@@ -25,9 +25,15 @@ const SERVER_FIRST: u8 = 2;
 /// Exports a TCP service in `EndToEnd` mode, whose connections have their own tunnels, and calls it. Needs Envoy.
 pub(super) async fn expect_responses(lab: &Lab, from: &str, exporter: &str) -> anyhow::Result<()> {
     let (cluster, service) = (lab.cluster(exporter)?, format!("tcp-{exporter}"));
-    let (ip, mut ports) = (LabCluster::pod_address(cluster.octet, 50), Ports::new(PortChoice::Random));
-    let (listener, listen, admin) =
-        (TcpListener::bind((ip, 0)).await?, ports.pick(ip, 0)?, ports.pick(ip, 0)?);
+    let (ip, mut ports) = (
+        LabCluster::pod_address(cluster.octet, 50),
+        Ports::new(PortChoice::Random),
+    );
+    let (listener, listen, admin) = (
+        TcpListener::bind((ip, 0)).await?,
+        ports.pick(ip, 0)?,
+        ports.pick(ip, 0)?,
+    );
     let inbound = Inbound {
         service: service.parse()?,
         namespace: NAMESPACE.parse()?,
@@ -46,13 +52,25 @@ pub(super) async fn expect_responses(lab: &Lab, from: &str, exporter: &str) -> a
     envoy::start(
         lab,
         cluster,
-        EnvoySpec { name: service.clone(), admin, meta, protocol: XdsProtocol::Sotw },
+        EnvoySpec {
+            name: service.clone(),
+            admin,
+            meta,
+            protocol: XdsProtocol::Sotw,
+        },
     )?;
-    let pod = PodEntry { name: service.clone(), address: listen, ready: true };
+    let pod = PodEntry {
+        name: service.clone(),
+        address: listen,
+        ready: true,
+    };
     let mut manifest = ServiceManifest::exported(cluster, &service, pod);
     manifest.annotations = vec![
         ("isthmus.dev/mtls".to_owned(), "EndToEnd".to_owned()),
-        ("isthmus.dev/identities".to_owned(), format!("spiffe://{exporter}.lab/ns/{NAMESPACE}/sa/tcp")),
+        (
+            "isthmus.dev/identities".to_owned(),
+            format!("spiffe://{exporter}.lab/ns/{NAMESPACE}/sa/tcp"),
+        ),
     ];
     lab.save_manifest_text(
         exporter,
@@ -69,8 +87,17 @@ pub(super) async fn expect_responses(lab: &Lab, from: &str, exporter: &str) -> a
 }
 
 async fn call(lab: &Lab, from: &str, service: &str) -> anyhow::Result<()> {
-    let answer = lab.dig(from, &format!("{service}.{NAMESPACE}.svc.clusterset.local"), "A").await?;
-    let vip = *answer.addresses().first().context("the service has no address")?;
+    let answer = lab
+        .dig(
+            from,
+            &format!("{service}.{NAMESPACE}.svc.clusterset.local"),
+            "A",
+        )
+        .await?;
+    let vip = *answer
+        .addresses()
+        .first()
+        .context("the service has no address")?;
     for call in 0..CALLS {
         let (request, mut response) = (format!("request {call}"), String::new());
         let mut stream = TcpStream::connect((vip, SERVICE_PORT)).await?;
@@ -83,7 +110,10 @@ async fn call(lab: &Lab, from: &str, service: &str) -> anyhow::Result<()> {
         stream.write_u8(CLIENT_FIRST).await?;
         stream.shutdown().await?;
         stream.read_to_string(&mut response).await?;
-        ensure!(response == request, "the response to {request:?} is {response:?}");
+        ensure!(
+            response == request,
+            "the response to {request:?} is {response:?}"
+        );
     }
     Ok(())
 }

@@ -40,15 +40,19 @@ impl Squid {
         let dirs = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
         let Some(program) = dirs.map(|dir| dir.join(NAME)).find(|file| file.is_file()) else {
             let reason = "Squid is not installed; run `make network-tools`";
-            ensure!(std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"), "{reason}");
+            ensure!(
+                std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"),
+                "{reason}"
+            );
             eprintln!("skipped: {reason}");
             return Ok(None);
         };
         let address = Ports::new(PortChoice::Random).pick(Ipv4Addr::LOCALHOST.into(), 0)?;
         let dir = tempfile::tempdir()?;
         let (root, file) = (dir.path().display(), dir.path().join("squid.conf"));
-        let helper =
-            format!(r#"while read -r it; do [ "$it" = 'west {PASSWORD}' ] && echo OK || echo ERR; done"#);
+        let helper = format!(
+            r#"while read -r it; do [ "$it" = 'west {PASSWORD}' ] && echo OK || echo ERR; done"#
+        );
         std::fs::write(dir.path().join("auth.sh"), helper)?;
         std::fs::write(dir.path().join("access.log"), "")?;
         // If root starts Squid, it changes to another user.
@@ -80,16 +84,37 @@ shutdown_lifetime 0 seconds
         std::fs::write(&file, config)?;
         // The service name keeps its shared memory apart from other instances.
         let service = format!("isthmus{}", address.port());
-        let args = vec!["-N".into(), "-d1".into(), "-n".into(), service.into(), "-f".into(), file.into()];
-        let supervisor = Supervisor::new(Reaper::start(&Binaries::locate()?.program("isthmus-lab")?)?);
+        let args = vec![
+            "-N".into(),
+            "-d1".into(),
+            "-n".into(),
+            service.into(),
+            "-f".into(),
+            file.into(),
+        ];
+        let supervisor =
+            Supervisor::new(Reaper::start(&Binaries::locate()?.program("isthmus-lab")?)?);
         let log = dir.path().join("output.log");
-        supervisor.launch(ProcessSpec { name: NAME.to_owned(), program, args, log: log.clone() })?;
+        supervisor.launch(ProcessSpec {
+            name: NAME.to_owned(),
+            program,
+            args,
+            log: log.clone(),
+        })?;
         let listens = || async {
             let connected = TcpStream::connect(address).await.is_ok();
-            Ok(if connected { Condition::Met(()) } else { Condition::NotMet(log_tail(&log, 10)) })
+            Ok(if connected {
+                Condition::Met(())
+            } else {
+                Condition::NotMet(log_tail(&log, 10))
+            })
         };
         wait_until("Squid to listen", TIMEOUT, listens).await?;
-        Ok(Some(Self { address, supervisor, dir }))
+        Ok(Some(Self {
+            address,
+            supervisor,
+            dir,
+        }))
     }
 
     pub(super) fn url(&self, password: &str) -> String {
@@ -109,7 +134,10 @@ shutdown_lifetime 0 seconds
     pub(super) fn traffic_to(&self, target: SocketAddr) -> anyhow::Result<Traffic> {
         let log = std::fs::read_to_string(self.dir.path().join("access.log"))?;
         let (prefix, mut traffic) = (format!("{target} 200 "), Traffic::default());
-        for (sent, received) in log.lines().filter_map(|line| line.strip_prefix(&prefix)?.split_once(' ')) {
+        for (sent, received) in log
+            .lines()
+            .filter_map(|line| line.strip_prefix(&prefix)?.split_once(' '))
+        {
             traffic.sent += sent.parse::<usize>()?;
             traffic.received += received.parse::<usize>()?;
         }

@@ -45,7 +45,14 @@ impl Pod {
                 connections.spawn(respond(stream, name, Arc::clone(&shared)));
             }
         });
-        Ok(Self { name, address, zone: "a", ready: true, is_failing, _server: server })
+        Ok(Self {
+            name,
+            address,
+            zone: "a",
+            ready: true,
+            is_failing,
+            _server: server,
+        })
     }
 
     /// Whether it responds with status 500. It stays ready.
@@ -54,15 +61,27 @@ impl Pod {
     }
 }
 
-async fn respond(mut stream: TcpStream, name: &str, is_failing: Arc<AtomicBool>) -> std::io::Result<()> {
+async fn respond(
+    mut stream: TcpStream,
+    name: &str,
+    is_failing: Arc<AtomicBool>,
+) -> std::io::Result<()> {
     let (read, mut write) = stream.split();
     let mut lines = BufReader::new(read).lines();
     while let Some(line) = lines.next_line().await? {
         if line.is_empty() {
-            let status = if is_failing.load(Ordering::Relaxed) { 500 } else { 200 };
+            let status = if is_failing.load(Ordering::Relaxed) {
+                500
+            } else {
+                200
+            };
             write
                 .write_all(
-                    format!("HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n{name}", name.len()).as_bytes(),
+                    format!(
+                        "HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n{name}",
+                        name.len()
+                    )
+                    .as_bytes(),
                 )
                 .await?;
         }
@@ -76,7 +95,12 @@ pub(super) fn resource(version: &str, kind: &str, spec: Value) -> Value {
 }
 
 /// Saves resources in the manifest directory of a cluster.
-pub(super) fn save(lab: &Lab, cluster: &str, file: &str, resources: &[Value]) -> anyhow::Result<()> {
+pub(super) fn save(
+    lab: &Lab,
+    cluster: &str,
+    file: &str,
+    resources: &[Value],
+) -> anyhow::Result<()> {
     let documents: Vec<String> = resources.iter().map(Value::to_string).collect();
     lab.save_manifest_text(cluster, file, &documents.join("\n---\n"))
 }
@@ -91,26 +115,48 @@ pub(super) fn export(lab: &Lab, cluster: &str, pods: &[&Pod]) -> anyhow::Result<
             "endpoints": [{"addresses": [pod.address.ip()], "zone": pod.zone, "conditions": {"ready": pod.ready}}],
         })
     });
-    let service = resource("v1", "Service", json!({"ports": [{"name": "http", "port": 80}]}));
+    let service = resource(
+        "v1",
+        "Service",
+        json!({"ports": [{"name": "http", "port": 80}]}),
+    );
     let export = resource("multicluster.x-k8s.io/v1beta1", "ServiceExport", json!({}));
-    save(lab, cluster, "web.yaml", &slices.chain([service, export]).collect::<Vec<_>>())
+    save(
+        lab,
+        cluster,
+        "web.yaml",
+        &slices.chain([service, export]).collect::<Vec<_>>(),
+    )
 }
 
 /// Sets the traffic policy of the clients in `east`.
 pub(super) fn set_traffic_policy(lab: &Lab, policy: Value) -> anyhow::Result<()> {
     let spec = json!({"host": "web.demo.svc.clusterset.local", "trafficPolicy": policy});
-    save(lab, "east", "rule.yaml", &[resource("networking.istio.io/v1", "DestinationRule", spec)])
+    save(
+        lab,
+        "east",
+        "rule.yaml",
+        &[resource("networking.istio.io/v1", "DestinationRule", spec)],
+    )
 }
 
 /// Sends [`REQUESTS`] requests on one connection to the Envoy in `east`, and counts them by pod or error.
 pub(super) async fn answers(lab: &Lab) -> anyhow::Result<BTreeMap<String, usize>> {
-    let envoy = lab.cluster("east")?.envoy.as_ref().context("east has no Envoy")?;
+    let envoy = lab
+        .cluster("east")?
+        .envoy
+        .as_ref()
+        .context("east has no Envoy")?;
     let (mut connection, mut counts) = (Connection::open(envoy.outbound).await?, BTreeMap::new());
     for _ in 0..REQUESTS {
-        let body = connection.get("web.demo.svc.clusterset.local", REQUEST_TIMEOUT).await;
+        let body = connection
+            .get("web.demo.svc.clusterset.local", REQUEST_TIMEOUT)
+            .await;
         let is_stuck = body.as_ref().is_err_and(|error| error.is::<Elapsed>());
-        let answer =
-            body.map_or_else(|error| error.to_string(), |body| String::from_utf8_lossy(&body).into_owned());
+        let answer = body.map_or_else(
+            |error| error.to_string(),
+            |body| String::from_utf8_lossy(&body).into_owned(),
+        );
         *counts.entry(answer).or_default() += 1;
         if is_stuck {
             break;
@@ -130,5 +176,7 @@ pub(super) async fn wait_answered_by(lab: &Lab, pods: &[&Pod]) -> anyhow::Result
             Condition::NotMet(format!("{counts:?}"))
         })
     };
-    wait_until(&format!("only {expected:?} to respond"), TIMEOUT, check).await.map(drop)
+    wait_until(&format!("only {expected:?} to respond"), TIMEOUT, check)
+        .await
+        .map(drop)
 }
